@@ -1103,6 +1103,16 @@ shard_move shard_replica::describe_move() const {
 }
 
 void shard_replica::check() const noexcept {
+    PHOENIX_ASSERT((copy_ != nullptr) == (is<filling>() || is<filled>()) &&
+                       (copy_ != nullptr) == quorum_.has_value(),
+                   "the copy and its quorum exist in the stages filling and filled", number_, life_.index());
+    PHOENIX_ASSERT(!restored_ || is<filled>(), "a restored copy needs no source", number_, life_.index());
+    if (const filled* const own = std::get_if<filled>(&life_)) {
+        PHOENIX_ASSERT(own->was_open || (!own->has_opened_alone && !own->may_replace_lost_copy),
+                       "closing a copy forgets how it had opened", number_);
+        PHOENIX_ASSERT(!own->is_whole || !own->may_replace_lost_copy,
+                       "a copy is not whole while it may hide a lost one", number_);
+    }
     PHOENIX_ASSERT(!is_departing() || !is_replica_, "only a former replica hands over", number_);
     PHOENIX_ASSERT(copy_ == nullptr || !is<filling>() || copy_->channels().size() <= 1,
                    "an empty copy is filled by a single peer", number_, copy_->channels().size());

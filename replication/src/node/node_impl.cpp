@@ -13,12 +13,10 @@
 #include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
 
-#include "base/format_rules.hpp"
 #include "base/number_max.hpp"
 #include "base/options_check.hpp"
 #include "cluster/list_rules.hpp"
 #include "node/node_metrics.hpp"
-#include "telemetry/metric_names.hpp"
 #include "transport/admission.hpp"
 #include "transport/mac.hpp"
 #include "transport/rpc_service.hpp"
@@ -31,18 +29,12 @@
 #include <functional>
 #include <memory>
 #include <new>
-#include <set>
 #include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
 namespace phoenix::replication::detail {
-
-std::uint64_t wall_us(net::loop& of) noexcept {
-    return static_cast<std::uint64_t>(
-        std::chrono::duration_cast<std::chrono::microseconds>(of.wall_now().time_since_epoch()).count());
-}
 
 namespace {
 
@@ -82,14 +74,14 @@ namespace {
 } // namespace
 
 [[gnu::cold]] node_impl::node_impl(net::loop& owner, type_registry types, const node_options& options)
-    : loop_(owner), cluster_(validated(options).cluster), shared_settings_(options.shared_settings),
-      zone_(options.zone.empty() ? 0 : crdt::bytes_hash(options.zone) | 1U),
-      initial_members_(options.raft_members ? options.bootstrap_expect : 0), types_(std::move(types)),
+    : loop_(owner), cluster_(validated(options).cluster),
+      zone_(options.zone.empty() ? 0 : crdt::bytes_hash(options.zone) | 1U), types_(std::move(types)),
       list_(options.id, options.members),
       members_(list_, options.tuning.delta.frames, options.tuning.delta.acks.nodes_max,
                [this] { members_changed(); }),
       clocks_(options.tuning.delta.frames, owner.now(),
-              {std::bind_front(wall_us, std::ref(owner)), std::bind_front(&node_impl::named_nodes, this),
+              {std::bind_front(wall_us, std::ref(owner)),
+               std::bind_front(&peer_directory::named_nodes, &peers_),
                [this] {
                    return shard_.census().is_short();
                }}),
@@ -107,8 +99,9 @@ namespace {
       restore_({owner, shard_, placed_, backups_, list_.formats(), log_.get(), work_}, options),
       shard_defaults_(shard_settings_of(options)),
       mesh_(owner, handshake_of(options, types_, self()), session_options_of(options), *this),
-      detector_(options.tuning.session.ping_interval), protocols_(owner, options.id),
-      memory_(memory_shares_of(options)), admits_restrictive_nodes_(options.admits_restrictive_nodes),
+      admission_({owner, shard_, list_, mesh_, restore_, source_, has_past_}, options),
+      peers_(shard_, members_, mesh_, admission_, options), detector_(options.tuning.session.ping_interval),
+      protocols_(owner, options.id), memory_(memory_shares_of(options)),
       upgrades_(owner, list_, shard_, placed_, log_.get(), *this, options.finalizes_upgrades) {
     shard_.objects().set_unread(shard_.has_disk());
     declare_types(formats(), types_);
@@ -208,13 +201,6 @@ void node_impl::members_changed() {
     work_.set();
 }
 
-const std::vector<target_status>& node_impl::targets() const {
-    if (!targets_) {
-        targets_ = mesh_.targets();
-    }
-    return *targets_;
-}
-
 // --- Running and stopping.
 
 net::task<> node_impl::run() {
@@ -232,7 +218,7 @@ net::task<> node_impl::run() {
     }
     // The writers in a backup must count as ended, even if they had this node's id and a faster clock.
     if (const std::uint64_t highest = restore_.begin(); highest >= self().incarnation) {
-        overtake(highest);
+        incarnations_.overtake(highest);
     }
     // The data of a separated directory belongs to a new cluster, in which an earlier ban means nothing.
     if (list_.rows().at(self().node).first_incarnation == 0 || (stamp_.is_copy() && stamp_.separated())) {
@@ -309,12 +295,12 @@ net::task<> node_impl::recover() {
               {{"node", self().node}, {"objects", log_->objects()}, {"milliseconds", took.count()}});
     const std::uint64_t highest = highest_incarnation(self().node);
     if (highest >= self().incarnation) {
-        overtake(highest);
+        incarnations_.overtake(highest);
     }
     shard_.life().set_has_data(shard_.disk()->is_filled());
     has_past_ = list_.rows().size() > 1 || (highest != 0 && highest != self().incarnation);
     if (has_past_) {
-        shard_.await_unknown_nodes([this] { return named_nodes(); });
+        shard_.await_unknown_nodes([this] { return peers_.named_nodes(); });
     }
 }
 
@@ -328,9 +314,10 @@ net::task<> node_impl::recover() {
 
 [[gnu::cold]] net::task<> node_impl::drop_rollback_mark() {
     // The mark must outlast a crash before the ledgers are saved, but must not excuse a later rollback, too.
-    while (list_.closings().is_excused() || list_.closings().promised().exists()) {
-        co_await net::sleep_for(std::chrono::seconds(1));
-    }
+    const change_signal::condition is_saved = [this] {
+        return !list_.closings().is_excused() && !list_.closings().promised().exists();
+    };
+    co_await shard_.ticked().until(is_saved);
     try {
         co_await net::remove_file(rollback_mark(log_->directory()));
         co_await net::sync_directory(log_->directory());
@@ -356,39 +343,45 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     children.spawn(self->upgrades_.run());
     children.spawn(self->restore_.run());
     co_await self->stop_requested_.wait();
-    self->restore_.stop();
-    self->shard_.begin_stop();
+    co_await self->hand_over();
+}
+
+net::task<> node_impl::hand_over() {
+    restore_.stop();
+    shard_.begin_stop();
     // Asked now, since the links of peers that stop, too, are about to close.
-    const bool has_disks = self->log_ || self->shard_.has_peer_with_disk();
-    if (self->while_stopping_) {
-        children.spawn(self->while_stopping_());
+    const bool has_disks = log_ || shard_.has_peer_with_disk();
+    if (while_stopping_) {
+        spawn(while_stopping_());
     }
-    const net::monotonic_time handover_due =
-        net::later(self->loop_.now(), self->shard_defaults_.shard.life.handover_max);
-    if (self->parts_.rooms != nullptr) {
-        self->parts_.rooms->stop();
+    const net::monotonic_time handover_due = net::later(loop_.now(), shard_defaults_.shard.life.handover_max);
+    if (parts_.rooms != nullptr) {
+        parts_.rooms->stop();
     }
-    const bool has_left = self->is_non_member_ && self->source_->has_handed_over();
-    if (!has_left && !self->is_banned_) {
-        co_await self->shard_.until_handed_over();
+    const bool has_left = is_non_member_ && source_->has_handed_over();
+    if (!has_left && !bans_.stays_out()) {
+        co_await shard_.until_handed_over();
     }
-    const net::monotonic_time deadline = net::later(self->loop_.now(), std::chrono::seconds(1));
+    const net::monotonic_time protocols_due = net::later(loop_.now(), std::chrono::seconds(1));
     // The shards give up by themselves, and log what they have not delivered. Their limit here is only a safeguard.
     const net::monotonic_time shards_due =
-        net::later(std::max(handover_due, deadline), std::chrono::seconds(1));
-    while ((self->protocols_.delays_stop() && self->loop_.now() < deadline) ||
-           (self->placed_.is_handing_over() && self->loop_.now() < shards_due)) {
-        co_await net::sleep_for(std::chrono::milliseconds(1));
+        net::later(std::max(handover_due, protocols_due), std::chrono::seconds(1));
+    while ((protocols_.delays_stop() && loop_.now() < protocols_due) ||
+           (placed_.is_handing_over() && loop_.now() < shards_due)) {
+        const net::monotonic_time due = loop_.now() < protocols_due ? protocols_due : shards_due;
+        co_await shard_.ticked().wait_until(due);
+        // The tasks that the tick has woken, and the links that write its frames, finish the work.
+        co_await net::next_turn();
     }
-    if (self->log_) {
-        co_await self->log_->finish();
+    if (log_) {
+        co_await log_->finish();
     }
     // A cluster without disks that stops as a whole gives its data up on purpose.
     const bool is_given_up =
-        !has_disks && self->shard_.life().find_handover()->is_everybody_stopping(self->expected_peers());
-    if (!has_left && !self->is_banned_ && !is_given_up) {
-        self->has_lost_writes_ = self->shard_.loses_writes();
-        self->for_each_copy([self](shard& copy) { self->has_lost_writes_ |= copy.loses_writes(); });
+        !has_disks && shard_.life().find_handover()->is_everybody_stopping(expected_peers());
+    if (!has_left && !bans_.stays_out() && !is_given_up) {
+        has_lost_writes_ = shard_.loses_writes();
+        for_each_copy([this](shard& copy) { has_lost_writes_ |= copy.loses_writes(); });
     }
 }
 
@@ -454,30 +447,39 @@ net::task<> node_impl::work_on(net::event* cause, void (node_impl::*work)()) {
 void node_impl::tick() {
     shard_work_.reset();
     raft_work_.reset();
-    if (std::exchange(have_targets_changed_, false) || (list_.is_outdated() && !is_banned_)) {
-        mark_named_members();
-        enforce_bans();
-        update_routes();
-        is_review_due_ = is_review_due_ || list_.rows().at(self().node).may_lack_writes();
+    if (std::exchange(have_targets_changed_, false) || (list_.is_outdated() && !bans_.stays_out())) {
+        peers_.mark_named_members();
+        bans_.enforce();
+        peers_.update_routes(bans_.stays_out());
+        review_.members_changed();
     }
     if (log_) {
         log_->tick();
     }
     shard_.before_tick();
     shard_.notify(protocols_.tick(loop_.now(), close_failed_));
-    renew_if_due();
+    incarnations_.renew_if_due();
     shard_.advance();
-    if (is_review_due_) [[unlikely]] {
-        review_own_copy();
+    if (review_.is_due()) [[unlikely]] {
+        review_.review();
     }
     const net::monotonic_time packing_due = shard_.objects().pack(loop_.now(), !shard_.census().is_short());
-    shard_due_ = std::min({shard_.life().next(), renewal_due(), packing_due,
-                           mismatch_ends_ > loop_.now() ? mismatch_ends_ : net::no_deadline});
+    shard_due_ =
+        std::min({shard_.life().next(), incarnations_.renewal_due(), packing_due, admission_.next_tick()});
     set_tick_timer();
+    check();
+}
+
+void node_impl::check() const noexcept {
+    PHOENIX_ASSERT(is_running_ && !shard_.objects().is_unread(),
+                   "a node ticks only after reading its directory");
+    PHOENIX_ASSERT(!bans_.stays_out() || (shard_.is_fenced() && shard_.objects().is_frozen()),
+                   "a banned node neither writes nor serves", self().node);
+    PHOENIX_ASSERT(!is_non_member_ || source_ != nullptr, "only a Raft-managed list can leave a node out");
 }
 
 void node_impl::exchange_batches() {
-    if (is_review_due_ || restore_.is_pending() || shard_.needs_tick()) {
+    if (review_.is_due() || restore_.is_pending() || shard_.needs_tick()) {
         return tick();
     }
     if (log_) {
@@ -496,6 +498,9 @@ void node_impl::exchange_batches() {
 void node_impl::tick_raft() {
     protocols_.tick(loop_.now(), close_failed_, codec::frame_kind::raft_steps);
     set_tick_timer();
+    if (shard_.is_stopping()) [[unlikely]] {
+        shard_.ticked().notify_unconditional(); // for hand_over()
+    }
 }
 
 void node_impl::set_tick_timer() {
@@ -514,72 +519,8 @@ net::event& node_impl::work_after(codec::frame_kind received) noexcept {
     }
 }
 
-named_peers node_impl::expected_peers() const {
-    named_peers named;
-    named.reserve(targets().size());
-    for (const target_status& each : targets()) {
-        if (!each.is_self && !each.is_spare) {
-            named.push_back({each.node, each.is_linked && !is_held_back(each.node)});
-        }
-    }
-    return named;
-}
-
 std::string node_impl::loading_obstacle() const {
-    if (is_banned_) {
-        return expect_no_ban().reason;
-    }
-    for (const auto& [node, why] : mesh_.mismatches()) {
-        if (has_weight(node)) {
-            return fmt::format("its release is incompatible with that of node {}: {}", node, why);
-        }
-    }
-    if (source_ == nullptr && refused_by_ != 0 && has_weight(refused_by_)) {
-        return fmt::format("node {} has refused it as a non-member", refused_by_);
-    }
-    return loop_.now() < mismatch_ends_ ? mismatch_ : std::string();
-}
-
-[[gnu::cold]] void node_impl::mismatched(const greeting& met, const std::string& address) {
-    if (!shard_.is_loading() || mesh_.peers() != 0) {
-        return;
-    }
-    // The text may come from an unauthenticated peer.
-    mismatch_ = fmt::format("no peer accepts it, and its link with {} is refused: {}", address,
-                            telemetry::printable_label(met.refusal->what()));
-    mismatch_ends_ = net::later(loop_.now(), mesh_.retry_time_max());
-    work_.set();
-}
-
-std::string node_impl::unheard_peers() const {
-    // The text is made at each tick, and is part of error replies.
-    constexpr std::size_t shown_max = 5;
-    std::string text;
-    std::size_t count = 0;
-    for (const target_status& each : targets()) {
-        if ((each.is_missing() || is_held_back(each.node)) && ++count <= shown_max) {
-            const std::string why =
-                each.is_linked ? "one of the two nodes is not a member yet" : each.failure;
-            text += (count > 1 ? ", " : "") + each.text() + (why.empty() ? "" : " (" + why + ")");
-        }
-    }
-    if (count > 0 || targets().empty()) {
-        return count > shown_max ? fmt::format("{} and {} more", text, count - shown_max) : text;
-    }
-    // DNS may know only some of the nodes so far, or only this one. The ids of the members then show who is missing.
-    std::vector<node_id> members = list_.configured();
-    for (node_id node = 1; list_.number() == 0 && node <= initial_members_; ++node) {
-        members.push_back(node);
-    }
-    std::erase_if(members, [this](node_id node) {
-        const auto row = list_.rows().find(node);
-        return node == self().node || (row != list_.rows().end() && row->second.incarnation != 0);
-    });
-    if (!members.empty()) {
-        return describe_nodes(members) + " (expected as a member, but not heard of)";
-    }
-    return shard_.progress().links().empty() && expects_peers() ? "the peers whose addresses lead back to it"
-                                                                : "";
+    return bans_.stays_out() ? bans_.expect_no_ban().reason : admission_.obstacle();
 }
 
 // --- Links.
@@ -602,7 +543,7 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
         if (loop_.log_messages().enabled(net::log_level::trace)) {
             trace(from, frame);
         }
-        protocols_.receive(loop_.now(), from, frame, held_back_.contains(protocol_host::link_of(from)));
+        protocols_.receive(loop_.now(), from, frame, admission_.is_held_back(protocol_host::link_of(from)));
         if (is_part(frame.kind()) && loop_.buggify("replication.breaks_between_parts")) {
             net::throw_error(net::make_error(ECONNRESET), "the simulation breaks the connection here");
         }
@@ -610,18 +551,18 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
         shard_.life().link_down(protocol_host::link_of(from));
         protocols_.link_down(loop_.now(), from);
         work_.set();
-        check_fenced();
+        incarnations_.check_reports();
         throw;
     }
     shard_.frame_received(protocol_host::link_of(from), from.peer().replica, frame.kind());
     if (frame.kind() == codec::frame_kind::ack) {
-        refused_by_ = refused_by_ == from.peer().replica.node ? node_id() : refused_by_;
+        admission_.ack_received(from.peer().replica.node);
     }
     if (shard_.take_yield_request()) [[unlikely]] {
         from.yield_after_frame();
     }
     work_after(frame.kind()).set();
-    check_fenced();
+    incarnations_.check_reports();
 }
 
 bool node_impl::counts_pongs(const session& from) const noexcept {
@@ -647,63 +588,6 @@ void node_impl::ping_sent(const session& to) noexcept {
     }
 }
 
-bool node_impl::expects_peers() const {
-    // An address may have been meant for a peer even if it leads back to this node: the network can misdirect a
-    // connection that leaves the machine, and DNS can give this node's address for the names of others.
-    std::set<std::string> host_names;
-    for (const target_status& each : targets()) {
-        if (!each.is_local && !each.is_spare) {
-            return true;
-        }
-        if (!net::endpoint::try_parse(each.name)) {
-            host_names.insert(each.name);
-        }
-    }
-    return host_names.size() > 1;
-}
-
-std::size_t node_impl::named_nodes() const {
-    std::set<node_id> known;
-    std::size_t unknown = 0;
-    for (const target_status& each : targets()) {
-        if (each.is_self || each.is_spare) {
-            continue;
-        }
-        if (each.node != 0) {
-            known.insert(each.node);
-        } else {
-            ++unknown;
-        }
-    }
-    return known.size() + unknown;
-}
-
-void node_impl::check_fenced() {
-    ack_guard& guard = shard_.guard();
-    if (const node_id peer = guard.take_disputer()) {
-        identity_.dispute(loop_.now(), peer);
-    }
-    if (shard_.progress().has_opened() && clocks_.awaits_answer()) {
-        // The answer may show that this process is the later one.
-        return;
-    }
-    if (const std::uint64_t later = guard.fenced_by()) {
-        fenced(later);
-    }
-    // The member list may know of a short-lived incarnation that no report has mentioned.
-    const auto& rows = list_.rows();
-    const auto own = rows.find(self().node);
-    if (own != rows.end() && own->second.incarnation > self().incarnation) {
-        fenced(own->second.incarnation);
-    }
-    // A true rival appears in both the member list and the reports.
-    const bool is_listed = own != rows.end() && own->second.incarnation == guard.fenced_by();
-    if (is_listed && guard.take_sign_of_life()) {
-        identity_.see_rival(loop_.now());
-        stop_writing(identity_.rival());
-    }
-}
-
 void node_impl::trace(const session& from, const codec::received_frame& frame) {
     const std::string sender = fmt::format(" from node {}", from.peer().replica.node);
     if (frame.kind() == codec::frame_kind::batch) {
@@ -718,17 +602,8 @@ void node_impl::trace(const session& from, const codec::received_frame& frame) {
     }
 }
 
-void node_impl::join_origin(const cluster_origin& theirs, node_id node) {
-    const cluster_origin own = origin();
-    expect_same_origin(own, theirs, node);
-    // The peer's rows would come too late for a second handshake that is under way, whose cluster would list this node.
-    if (own.foundings.empty()) {
-        list_.merge({.node = self().node, .foundings = theirs.foundings});
-    }
-}
-
 void node_impl::session_up(session& added) {
-    const scope_exit changed([this] { targets_.reset(); });
+    const scope_exit changed([this] { peers_.invalidate(); });
     if (added.peer().is_admin_client()) {
         protocols_.link_up(loop_.now(), added);
         return;
@@ -736,17 +611,12 @@ void node_impl::session_up(session& added) {
     // This node may have got a list during the handshake.
     expect_same_origin(origin(), added.peer().origin, added.peer().replica.node);
     restore_.admit(added.peer());
-    exchange_bans(added.peer());
-    const bool takes_part = (added.peer().features & codec::feature::raft_member_list) != 0;
-    if (takes_part && peers_list_id_ == 0) {
-        peers_list_id_ = added.peer().origin.list_id;
-    }
-    mismatch_ends_ = {};
-    const bool waits = source_ != nullptr && takes_part;
+    bans_.admit(added.peer());
+    const bool waits = admission_.accept(added.peer());
     protocols_.link_up(loop_.now(), added, waits);
     try {
         if (waits) {
-            held_back_.insert(protocol_host::link_of(added));
+            admission_.hold_back(protocol_host::link_of(added));
             return work_.set();
         }
         shard_.life().link_up(added.peer().replica.node);
@@ -760,17 +630,12 @@ void node_impl::session_up(session& added) {
 }
 
 void node_impl::session_down(session& gone, const std::string& why) noexcept {
-    targets_.reset();
-    if (held_back_.erase(protocol_host::link_of(gone)) == 0 && !gone.peer().is_admin_client()) {
+    peers_.invalidate();
+    if (!admission_.release(protocol_host::link_of(gone)) && !gone.peer().is_admin_client()) {
         record_peer(gone.peer().replica, false, why);
         detector_.link_down(loop_.now(), gone.peer().replica);
     }
-    const bool may_have_list = (gone.peer().features & codec::feature::raft_member_list) != 0;
-    if (const node_id node = gone.peer().replica.node;
-        source_ == nullptr && may_have_list &&
-        mesh_.history_of(node).last_reason == close_reason::not_member) {
-        refused_by_ = node;
-    }
+    admission_.link_down(gone.peer());
     shard_.life().link_down(protocol_host::link_of(gone));
     protocols_.link_down(loop_.now(), gone);
     work_.set();
@@ -789,349 +654,7 @@ std::uint64_t node_impl::kept_time() const {
     return shard_.progress().has_opened() ? cluster_time() : 0;
 }
 
-void node_impl::fenced(std::uint64_t highest) {
-    if (highest <= self().incarnation || !shard_.guard().is_valid_incarnation(highest)) {
-        return;
-    }
-    // Despite its lower incarnation, this process may have started after the other one, if its clock was behind.
-    const bool is_latest = clocks_.corrected_start(loop_.now()).value_or(0) > highest;
-    if ((shard_.progress().has_opened() && !is_latest) || is_fenced()) {
-        identity_.hear_of(loop_.now(), highest);
-        return work_.set();
-    }
-    overtake(highest);
-}
-
-net::monotonic_time node_impl::renewal_due() const noexcept {
-    return !shard_.is_stopping() && !is_banned_ ? identity_.renewal_due() : net::no_deadline;
-}
-
-void node_impl::renew_if_due() {
-    identity_.set_linked(loop_.now(), !shard_.delta().links().empty());
-    if (renewal_due() > loop_.now()) {
-        return;
-    }
-    const std::string why =
-        identity_.rival() != 0
-            ? fmt::format(
-                  "peers have named incarnation {} of this node, but no such process shows signs of life",
-                  identity_.rival())
-            : "peers have reported batches that this process has not made: one of them "
-              "is faulty, or this machine was reverted to a snapshot";
-    begin_incarnation(incarnation_above(identity_.rival()));
-    if (is_fenced()) {
-        set_fenced(false);
-    }
-    work_.set();
-    loop_.log(net::log_level::warning, node_component, "new_incarnation",
-              fmt::format("{}; the node continues in incarnation {}", why, self().incarnation),
-              {{"node", self().node}, {"incarnation", self().incarnation}});
-}
-
-std::uint64_t node_impl::incarnation_above(std::uint64_t highest) {
-    highest = std::max({highest, self().incarnation, incarnation_at(wall_us(loop_))});
-    // A random offset makes sure that a second process with the same node id chooses a different incarnation. It is
-    // small where the limit for incarnations leaves little room.
-    const std::uint64_t spread_us = highest <= usual_incarnation_max ? 10'000'000 : 10'000;
-    return highest + 1 + loop_.random() % spread_us;
-}
-
-void node_impl::overtake(std::uint64_t highest) {
-    begin_incarnation(incarnation_above(highest));
-    loop_.log(net::log_level::warning, node_component, "new_incarnation",
-              fmt::format("node {} already ran in incarnation {}: the clock may have been set back; the node "
-                          "continues in incarnation {}",
-                          self().node, highest, self().incarnation),
-              {{"node", self().node}, {"incarnation", self().incarnation}});
-}
-
-void node_impl::begin_incarnation(std::uint64_t incarnation) {
-    identity_.renewed(loop_.now());
-    shard_.begin_incarnation(incarnation, [this] { mesh_.set_self(self()); });
-}
-
-void node_impl::set_fenced(bool is_fenced) {
-    shard_.set_fenced(is_fenced);
-    if (parts_.rooms != nullptr) {
-        parts_.rooms->set_fenced(is_fenced);
-    }
-}
-
-void node_impl::stop_writing(std::uint64_t later) {
-    if (is_fenced()) {
-        return;
-    }
-    set_fenced(true);
-    loop_.log(
-        net::log_level::error, node_component, "fenced",
-        fmt::format(
-            "another process runs as node {} in incarnation {}: this process accepts no writes while the "
-            "other one runs, but its peers still get the earlier ones; give each process an id of its own",
-            self().node, later),
-        {{"node", self().node}, {"incarnation", later}});
-}
-
-std::vector<codec::data_format> node_impl::offered_formats() const {
-    std::vector<codec::data_format> offered = list_.formats().offers();
-    if (!shared_settings_.empty()) {
-        const std::string name(settings_format_name);
-        offered.insert(std::ranges::lower_bound(offered, name, {}, &codec::data_format::name),
-                       codec::data_format{name, 1, shared_settings_, codec::format_stage::assumed});
-    }
-    return offered;
-}
-
-bool node_impl::is_established() const noexcept {
-    const ack_exchange& acks = shard_.progress();
-    return has_past_ || acks.has_opened() || std::ranges::any_of(acks.links(), [](const auto& each) {
-               return each.second.has_acked && each.second.phase == codec::node_phase::open;
-           });
-}
-
-codec::admission_terms node_impl::terms_for(node_id node, handshake::side side) const {
-    using codec::admission_terms;
-    const member_list& members = list_;
-    admission_terms terms;
-    terms.shared_types = types_.ids();
-    std::erase_if(terms.shared_types, [&](std::uint64_t id) { return members.find_without(id) != 0; });
-
-    const auto row = members.rows().find(node);
-    terms.first_incarnation = members.rows().at(self().node).first_incarnation;
-    terms.receiver_ban = row != members.rows().end() ? row->second.ban : 0;
-    const bool is_known = row != members.rows().end() && !row->second.types.empty();
-    const bool is_member = members.is_listed(node) && (is_known || !members.configured().empty());
-    const bool is_dialer = side == handshake::side::dialer;
-    const bool is_blank = members.rows().size() <= 1 && shard_.objects().size() == 0;
-    // A starting node looks for its cluster at the addresses that it was given, if there are any.
-    const bool seeks_cluster = is_established() ? is_dialer && is_blank : is_dialer || !expects_peers();
-    terms.flags = (is_known ? admission_terms::knows_receiver : 0) |
-                  (is_established() ? admission_terms::is_established : 0) |
-                  (seeks_cluster ? admission_terms::seeks_cluster : 0);
-    terms.flags |= terms.receiver_ban != 0 ? admission_terms::has_receiver_ban : 0;
-    restore_.describe(terms);
-    if (admits_restrictive_nodes_) {
-        return terms;
-    }
-    terms.flags |= is_member ? 0 : admission_terms::checks_receiver;
-    for (const auto& type : types_.all()) {
-        const std::uint64_t id = shard_.objects().version_of(*type);
-        if (std::ranges::binary_search(terms.shared_types, id)) {
-            terms.written_types.push_back(id);
-        }
-    }
-    std::ranges::sort(terms.written_types);
-    return terms;
-}
-
-namespace {
-
-/// True if this node and its linked peers are a majority of the members and `opponent`, which need not be a member.
-[[nodiscard]] bool linked_members_outvote(const ack_exchange& acks, node_id opponent) {
-    std::vector<node_id> voters = acks.others().members().electorate();
-    std::erase(voters, opponent);
-    const auto linked = std::ranges::count_if(voters, [&](node_id node) {
-        return node == acks.others().members().self() ||
-               std::ranges::any_of(acks.links(), [node](const auto& each) {
-                   return each.second.peer.node == node && each.second.has_acked;
-               });
-    });
-    return std::cmp_greater(2 * linked, voters.size() + 1);
-}
-
-[[nodiscard]] std::string describe_ban(node_id node) {
-    return fmt::format(
-        "node {} was removed for good, and stays out with its present data: restart it with an empty "
-        "directory to join again",
-        node);
-}
-
-} // namespace
-
-result<> node_impl::expect_removable(const departure_plan& plan) const {
-    const auto refuse = [&](std::string_view why) {
-        return result<>::rejected(errc::invalid_request, fmt::format("node {} {}", plan.node, why));
-    };
-    const auto row = list_.rows().find(plan.node);
-    if (list_.number() != 0) {
-        return refuse("cannot be forgotten, since the member list is Raft-managed: remove it from the list "
-                      "(member_service::remove)");
-    }
-    if (plan.node == self().node || mesh_.find(plan.node) != nullptr) {
-        return refuse("is running: stop it first");
-    }
-    // A configured member stays one. But only its ban accepts the loss of its shards, so that it can return empty.
-    if (!list_.configured().empty() && plan.kind != departure::with_loss && list_.is_listed(plan.node)) {
-        return refuse(
-            "cannot be forgotten in this way, since the members are configured: restart them without its "
-            "id, and then forget it");
-    }
-    if (row == list_.rows().end()) {
-        return refuse("has never been a member");
-    }
-    if (list_.is_banned(plan.node)) {
-        return refuse("is forgotten already");
-    }
-    return expect_no_ban();
-}
-
-net::task<result<>> node_impl::remove_member(departure_plan wanted, net::nanoseconds timeout) {
-    if (result<> allowed = expect_removable(wanted); !allowed) {
-        co_return allowed;
-    }
-    const auto plan = std::make_shared<const departure_plan>(wanted);
-    const net::monotonic_time deadline = net::later(loop_.now(), timeout);
-    const result<std::uint64_t> checked = co_await departures_.check(plan, deadline);
-    // The node may have returned meanwhile.
-    if (result<> allowed = checked ? expect_removable(wanted) : result<>(checked); !allowed) {
-        co_return allowed;
-    }
-    members_.merge({.node = wanted.node, .ban = checked.value});
-    co_return result<>(checked);
-}
-
-result<> node_impl::expect_no_ban() const {
-    return is_banned_ ? result<>::rejected(is_outdated() ? errc::stale : errc::banned, describe_own_ban())
-                      : result<>();
-}
-
-std::string node_impl::describe_own_ban() const {
-    return is_outdated() ? describe_outdated(self().node) : describe_ban(self().node);
-}
-
-void node_impl::stay_out() {
-    is_banned_ = true;
-    if (!shard_.is_stopping()) {
-        shard_.suspend();
-    }
-    set_fenced(true);
-    shard_.objects().freeze(is_outdated() ? errc::stale : errc::banned);
-    if (is_outdated()) {
-        loop_.log(net::log_level::error, node_component, "data_outdated", describe_own_ban(),
-                  {{"node", self().node}});
-    } else {
-        loop_.log(net::log_level::error, node_component, "banned", describe_own_ban(),
-                  {{"node", self().node}});
-    }
-}
-
-void node_impl::exchange_bans(const session_peer& peer) {
-    const node_id node = peer.replica.node;
-    const auto row = list_.rows().find(node);
-    const bool has_ban = row != list_.rows().end() && row->second.ban != 0;
-    // A banned peer's word does not count. If two sides have banned each other by force, both go on, apart.
-    if (has_ban && row->second.bans(peer.first_incarnation)) {
-        throw handshake_refused(close_reason::banned, describe_ban(node));
-    }
-    if (peer.receiver_ban != 0 && shard_.guard().is_valid_incarnation(peer.receiver_ban)) {
-        members_.merge({.node = self().node, .ban = peer.receiver_ban});
-    }
-    if (is_banned_ || list_.is_banned(self().node)) {
-        throw handshake_refused(is_outdated() ? close_reason::outdated : close_reason::banned,
-                                describe_own_ban());
-    }
-    if (has_ban) {
-        members_.merge(
-            {.node = node, .first_incarnation = std::min(peer.first_incarnation, peer.replica.incarnation)});
-    }
-}
-
-bool node_impl::relies_on_banned_peer() const {
-    // A ban that this node has taken part in covers the process that it has met, and finds no link to it.
-    const auto was_banned_before = [this](const auto& source) {
-        const codec::member& row = list_.rows().at(source.first);
-        return row.is_banned() && (row.ban < source.second || shard_.others().is_linked(source.first));
-    };
-    return list_.rows().at(self().node).may_lack_writes() &&
-           std::ranges::any_of(loaded_from_, was_banned_before);
-}
-
-void node_impl::enforce_bans() {
-    if (!is_banned_ && is_outdated()) {
-        stay_out();
-    }
-    // An emptied node knows no bans. If it has loaded from a banned one, it must not pass that data on.
-    if (!is_banned_ && relies_on_banned_peer()) {
-        loop_.log(
-            net::log_level::error, node_component, "loaded_from_banned_node",
-            "this node has loaded its data from a node that was removed for good, so it shares that ban",
-            {{"node", self().node}});
-        members_.merge({.node = self().node, .ban = self().incarnation});
-    }
-    if (!is_banned_ && list_.is_banned(self().node) && !shard_.is_stopping()) {
-        const std::uint64_t ban = list_.rows().at(self().node).ban;
-        if (!has_past_ && others().known_nodes() == 0 && shard_.guard().is_valid_incarnation(ban)) {
-            // This process began empty, and has met no node. Its data only seems older than the ban, as its clock is behind.
-            overtake(ban);
-            members_.merge({.node = self().node, .first_incarnation = self().incarnation});
-        } else {
-            stay_out();
-        }
-    }
-    for (session* const each : mesh_.all()) {
-        const session_peer& peer = each->peer();
-        const auto row = list_.rows().find(peer.replica.node);
-        if (row != list_.rows().end() && row->second.bans(peer.first_incarnation)) {
-            mesh_.close(*each, close_reason::banned, describe_ban(peer.replica.node));
-        } else if (is_banned_ && !peer.is_admin_client()) {
-            mesh_.close(*each, is_outdated() ? close_reason::outdated : close_reason::banned,
-                        describe_own_ban());
-        }
-    }
-}
-
-void node_impl::review_own_copy() {
-    const codec::member& own = list_.rows().at(self().node);
-    if (shard_.is_loading()) {
-        // Otherwise, an emptied peer would take this node's remains for all that it has confirmed.
-        if (shard_.has_disk() && shard_.disk()->is_damaged() && !own.may_lack_writes()) {
-            members_.merge({.node = self().node, .standing = {.step = own.standing.step + 1}});
-            work_.set();
-        }
-        return;
-    }
-    const bool is_first = opened_us_ == 0;
-    opened_us_ = is_first ? cluster_time() : opened_us_;
-    std::vector<node_id> heard;
-    for (const auto& [node, row] : list_.rows()) {
-        // Loading has fetched everything from the linked peers. The others count once they have reported a later time.
-        const known_peer* const peer = shard_.others().find_latest(node);
-        if (is_first && shard_.others().is_linked(node)) {
-            loaded_from_[node] = row.incarnation;
-        }
-        if (node == self().node || (loaded_from_.contains(node) && !row.may_lack_writes()) ||
-            (peer != nullptr && peer->joined_us > opened_us_)) {
-            heard.push_back(node);
-        }
-    }
-    const bool is_in_doubt = (is_first && !has_past_) || own.may_lack_writes();
-    is_review_due_ = is_in_doubt && !list_.find_sole_holders(heard, self().node).empty();
-    if (is_review_due_ != own.may_lack_writes()) {
-        members_.merge({.node = self().node, .standing = {.step = own.standing.step + 1}});
-        work_.set();
-    }
-}
-
-void node_impl::mark_named_members() {
-    const auto& rows = list_.rows();
-    for (const target_status& each : targets()) {
-        if (const auto row = rows.find(each.node); row != rows.end() && !row->second.is_named) {
-            members_.merge({.node = each.node, .is_named = true});
-        }
-    }
-}
-
-void node_impl::update_routes() {
-    members_.merge(
-        {.node = self().node, .incarnation = self().incarnation, .address = address().value_or("")});
-    std::map<node_id, std::string> addresses;
-    for (const auto& [node, row] : list_.rows()) {
-        if (node != self().node && list_.is_listed(node) && !row.is_banned() && !is_banned_) {
-            addresses.emplace_hint(addresses.end(), node, row.address);
-        }
-    }
-    mesh_.set_members(addresses);
-    targets_.reset();
-}
+// --- The Raft-managed member list.
 
 void node_impl::set_source(member_source& source) {
     source_ = &source;
@@ -1151,7 +674,7 @@ void node_impl::adopt(const codec::raft_member_list& list) {
             list_.merge({.node = self().node, .ban = own->left_in});
         }
         members_changed();
-        enforce_bans(); // at once, since a banned node must not ask to join again
+        bans_.enforce(); // at once, since a banned node must not ask to join again
     }
     const bool was_non_member = std::exchange(is_non_member_, !list_.is_listed(self().node));
     if (was_non_member == is_non_member_ || shard_.is_stopping()) {
@@ -1165,29 +688,14 @@ void node_impl::adopt(const codec::raft_member_list& list) {
     work_.set();
 }
 
-bool node_impl::is_held_back(node_id node) const noexcept {
-    const session* const found = held_back_.empty() ? nullptr : mesh_.find(node);
-    return found != nullptr && held_back_.contains(protocol_host::link_of(*found));
-}
-
-bool node_impl::has_weight(node_id refuser) const {
-    // Newcomers do not know the members, so they cannot tell whether they are a majority.
-    if (has_past_ && linked_members_outvote(shard_.progress(), refuser)) {
-        return false;
-    }
-    // The refusal of a node that was removed since has no weight.
-    const auto row = list_.rows().find(refuser);
-    return row == list_.rows().end() || !row->second.is_removed();
-}
-
 void node_impl::open_link(link_id link) {
     session* const opened = protocols_.find(link);
-    PHOENIX_ASSERT(opened != nullptr && held_back_.contains(link), "only a link that is held back is opened",
-                   link);
+    PHOENIX_ASSERT(opened != nullptr && admission_.is_held_back(link),
+                   "only a link that is held back is opened", link);
     protocols_.open(loop_.now(), *opened);
     shard_.life().link_up(opened->peer().replica.node);
     detector_.link_up(loop_.now(), opened->peer().replica);
-    held_back_.erase(link);
+    admission_.release(link);
     record_peer(opened->peer().replica, true, {});
     work_.set();
 }
@@ -1208,6 +716,8 @@ std::string node_impl::leaving_obstacle() const {
     return unclaimed.empty() ? protocols_.leaving_obstacle()
                              : unclaimed + " cannot move until this node opens the keyspace";
 }
+
+// --- Status and administration.
 
 void node_impl::write_metrics(telemetry::metric_writer& out) {
     const node_status now = status(status_scope::brief);
@@ -1231,7 +741,7 @@ node_status node_impl::status(status_scope scope) const {
         now.memory.journal.used = log_->backlog_bytes();
         now.durability = log_->status();
     }
-    now.is_fenced = now.is_fenced && !is_banned_;
+    now.is_fenced = now.is_fenced && !bans_.stays_out();
     now.cluster = cluster_;
     now.driver = loop_.driver_name();
     now.listens = mesh_.local_endpoints();

@@ -1,4 +1,4 @@
-// The implementation of replication::node: owns the identity, the links and the members, and hosts one shard.
+// The implementation of replication::node: owns the parts of a node, passes events between them, and ticks them.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -12,14 +12,18 @@
 
 #include "base/pacing.hpp"
 #include "cluster/failure_detector.hpp"
-#include "cluster/identity_watch.hpp"
 #include "cluster/member_source.hpp"
 #include "keyspace/shard_settings.hpp"
 #include "node/backup/restoration.hpp"
+#include "node/ban_keeper.hpp"
+#include "node/copy_review.hpp"
 #include "node/departure_check.hpp"
 #include "node/directory_stamp.hpp"
+#include "node/incarnation_keeper.hpp"
+#include "node/link_admission.hpp"
 #include "node/memory_shares.hpp"
 #include "node/optional_parts.hpp"
+#include "node/peer_directory.hpp"
 #include "node/rights_exchange.hpp"
 #include "node/status_rows.hpp"
 #include "node/upgrade_coordinator.hpp"
@@ -32,7 +36,6 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -43,9 +46,6 @@ namespace phoenix::replication::detail {
 
 /// Returns the key with which the members of a cluster hash their objects.
 [[nodiscard]] digest256 repair_key_of(const std::string& cluster, const std::string& secret);
-
-/// Returns the machine's wall time in microseconds since 1970 UTC.
-[[nodiscard]] std::uint64_t wall_us(net::loop& of) noexcept;
 
 class node_impl final : private mesh_handler, private shard_host, private member_host, private client_host {
 public:
@@ -76,9 +76,11 @@ public:
 
     [[nodiscard]] net::loop& loop() noexcept { return loop_; }
 
-    [[nodiscard]] net::task<result<>> remove_member(departure_plan wanted, net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<>> remove_member(departure_plan wanted, net::nanoseconds timeout) {
+        return bans_.remove_member(std::move(wanted), timeout);
+    }
 
-    [[nodiscard]] bool is_banned() const noexcept { return is_banned_ && !is_outdated(); }
+    [[nodiscard]] bool is_banned() const noexcept { return bans_.stays_out() && !is_outdated(); }
 
     /// True if this node has missed a closing. It then stays out like a banned one.
     [[nodiscard]] bool is_outdated() const noexcept { return list_.is_outdated(); }
@@ -169,12 +171,10 @@ private:
     [[nodiscard]] net::task<> prepare_restore();
     /// Throws when the node is stopped, unless it has accepted writes, which it must live to hand over.
     [[nodiscard]] net::task<> interrupt_preparation();
-    /// Switches to an incarnation above `highest`. Another process with this node's id has already used `highest`.
-    void overtake(std::uint64_t highest);
-    /// Switches to a later incarnation, and closes all links.
-    void begin_incarnation(std::uint64_t incarnation);
 
     [[nodiscard]] static net::task<> serve(net::scope& children, node_impl* self);
+    /// Refuses writes, and waits until the peers and the disk have the data, and the protocols have finished.
+    [[nodiscard]] net::task<> hand_over();
     [[nodiscard]] net::task<> run_mesh();
     /// Calls `work` whenever `cause` is set.
     [[nodiscard]] net::task<> work_on(net::event* cause, void (node_impl::*work)());
@@ -184,25 +184,14 @@ private:
     void exchange_batches();
     void tick_raft();
     void set_tick_timer();
+    /// Asserts the invariants that hold after each tick.
+    void check() const noexcept;
     /// Returns the event for the protocols that a frame of this kind concerns.
     [[nodiscard]] net::event& work_after(codec::frame_kind received) noexcept;
-    void set_fenced(bool is_fenced);
-    void stop_writing(std::uint64_t later);
-    /// Takes a new incarnation if `identity_` asks for it, and undoes stop_writing().
-    void renew_if_due();
-    [[nodiscard]] net::monotonic_time renewal_due() const noexcept;
-    /// Returns a random incarnation above `highest` and the present one.
-    [[nodiscard]] std::uint64_t incarnation_above(std::uint64_t highest);
     void trace(const session& from, const codec::received_frame& frame);
     /// Returns the settings for the shards of keyspaces.
     [[nodiscard]] shard_settings shard_settings_of(const node_options& options);
     void members_changed();
-    /// Returns mesh::targets(), which is too slow for each turn. Valid until a target or a session changes.
-    [[nodiscard]] const std::vector<target_status>& targets() const;
-    /// Sets codec::member::is_named for the members that have answered at a dialled address.
-    void mark_named_members();
-    /// Announces this node's address, and passes those of the other members to the mesh.
-    void update_routes();
     void write_metrics(telemetry::metric_writer& out);
 
     // --- mesh_handler
@@ -226,48 +215,39 @@ private:
 
     void session_up(session& added) override;
     void session_down(session& gone, const std::string& why) noexcept override;
-    void fenced(std::uint64_t highest) override;
-    void mismatched(const greeting& met, const std::string& address) override;
 
-    [[nodiscard]] cluster_origin origin() const override {
-        return {source_ != nullptr ? source_->list_id() : peers_list_id_, list_.foundings()};
+    void fenced(std::uint64_t highest) override { incarnations_.hear_of(highest); }
+
+    void mismatched(const greeting& met, const std::string& address) override {
+        if (admission_.mismatched(met, address)) {
+            work_.set();
+        }
     }
 
-    void join_origin(const cluster_origin& theirs, node_id node) override;
+    [[nodiscard]] cluster_origin origin() const override { return admission_.origin(); }
+
+    void join_origin(const cluster_origin& theirs, node_id node) override {
+        admission_.join_origin(theirs, node);
+    }
 
     [[nodiscard]] std::uint64_t kept_time() const override;
 
-    [[nodiscard]] codec::admission_terms terms_for(node_id node, handshake::side side) const override;
+    [[nodiscard]] codec::admission_terms terms_for(node_id node, handshake::side side) const override {
+        return admission_.terms_for(node, side, expects_peers());
+    }
 
-    [[nodiscard]] std::vector<codec::data_format> offered_formats() const override;
-
-    /// See codec::admission_terms::is_established.
-    [[nodiscard]] bool is_established() const noexcept;
+    [[nodiscard]] std::vector<codec::data_format> offered_formats() const override {
+        return admission_.offered_formats();
+    }
 
     void targets_changed() noexcept override {
-        targets_.reset();
+        peers_.invalidate();
         have_targets_changed_ = true;
         work_.set();
     }
 
-    /// Reacts to the claims of peers that contradict this node's identity.
-    void check_fenced();
-
-    /// Rejects a removal that the present members forbid.
-    [[nodiscard]] result<> expect_removable(const departure_plan& plan) const;
-    /// Throws handshake_refused if the peer or this node is banned.
-    void exchange_bans(const session_peer& peer);
-    /// Closes the links of banned nodes. If this node is banned, it stops working.
-    void enforce_bans();
-    /// Stops serving and writing for good, since this node is banned or outdated.
-    void stay_out();
-    [[nodiscard]] std::string describe_own_ban() const;
-    [[nodiscard]] bool relies_on_banned_peer() const;
-    /// Keeps codec::member::may_lack_writes() of this node up to date. Precondition: the node has loaded.
-    void review_own_copy();
-
     // --- member_host
-    [[nodiscard]] result<> expect_no_ban() const override;
+    [[nodiscard]] result<> expect_no_ban() const override { return bans_.expect_no_ban(); }
 
     [[nodiscard]] net::task<result<std::uint64_t>> check_departure(std::shared_ptr<const departure_plan> plan,
                                                                    net::monotonic_time deadline) override {
@@ -311,9 +291,6 @@ private:
     void announce_feature(std::uint64_t feature) noexcept override { mesh_.announce_feature(feature); }
 
     void set_source(member_source& source) override;
-    [[nodiscard]] bool is_held_back(node_id node) const noexcept;
-    /// True if a node's refusal of this one suggests that the cluster is on that node's side.
-    [[nodiscard]] bool has_weight(node_id refuser) const;
 
     // --- client_host
     [[nodiscard]] bool can_serve_clients() const noexcept override {
@@ -335,26 +312,28 @@ private:
     void spawn(net::task<> work) override { tasks_->spawn(std::move(work)); }
 
     // --- shard_host
-    [[nodiscard]] named_peers expected_peers() const override;
-    [[nodiscard]] std::string unheard_peers() const override;
-    [[nodiscard]] bool expects_peers() const override;
+    [[nodiscard]] named_peers expected_peers() const override { return peers_.expected_peers(); }
+
+    [[nodiscard]] std::string unheard_peers() const override { return peers_.unheard_peers(); }
+
+    [[nodiscard]] bool expects_peers() const override { return peers_.expects_peers(); }
+
     [[nodiscard]] std::string loading_obstacle() const override;
 
     [[nodiscard]] bool may_open() override { return restore_.may_open(shard_); }
 
     [[nodiscard]] bool has_unsent_frames() const noexcept override { return protocols_.has_unsent(); }
 
-    /// Returns the number of other nodes that this node dials. An address that has never answered counts as one node.
-    [[nodiscard]] std::size_t named_nodes() const;
     void record_peer(const crdt::replica_id& peer, bool is_up, const std::string& reason) noexcept;
 
     net::loop& loop_;
     const std::string cluster_;
-    const std::string shared_settings_;
     /// See codec::member_zone::id.
     const std::uint64_t zone_;
-    /// The nodes 1 to this number create the Raft-managed member list; 0 if none do.
-    const std::size_t initial_members_;
+    /// True if the disk had members or changes of an earlier process.
+    bool has_past_ = false;
+    /// Null unless the member list is Raft-managed.
+    member_source* source_ = nullptr;
     type_registry types_;
     /// Set when all protocols need a tick. Many of them watch the state of others, so this is the safe choice.
     net::event work_;
@@ -376,8 +355,9 @@ private:
     const shard_settings shard_defaults_;
     /// Empty without recording_options::path.
     std::optional<frame_recorder> recorder_;
-    mutable std::optional<std::vector<target_status>> targets_;
     mesh mesh_;
+    link_admission admission_;
+    peer_directory peers_;
     failure_detector detector_;
     const node_internals internals_{others(), detector_, shard_defaults_, *this};
     optional_parts parts_;
@@ -407,37 +387,22 @@ private:
     net::scope* tasks_ = nullptr;
     /// The share of each buffer. The `used` fields stay 0: status() fills them in.
     memory_status memory_;
-    identity_watch identity_{shard_.delta().options().acks.repeat_interval};
-    const bool admits_restrictive_nodes_;
     upgrade_coordinator upgrades_;
-    /// True if the disk had members or changes of an earlier process.
-    bool has_past_ = false;
-    bool has_rollback_mark_ = false;
-    /// The cluster time at which this process first opened, or 0; and the incarnations to which it was linked then.
-    std::uint64_t opened_us_ = 0;
-    std::map<node_id, std::uint64_t> loaded_from_;
-    /// True while each tick must call review_own_copy().
-    bool is_review_due_ = true;
     departure_check departures_{{loop_, shard_, placed_, protocols_, *rpc_.service(), has_past_}};
-    /// Null unless the member list is Raft-managed.
-    member_source* source_ = nullptr;
+    incarnation_keeper incarnations_{loop_, shard_, list_, clocks_, mesh_, work_, [this](bool is_fenced) {
+                                         if (parts_.rooms != nullptr) {
+                                             parts_.rooms->set_fenced(is_fenced);
+                                         }
+                                     }};
+    copy_review review_{shard_, members_, work_, has_past_};
+    ban_keeper bans_{{loop_, shard_, members_, mesh_, incarnations_, review_, departures_, has_past_}};
+    bool has_rollback_mark_ = false;
     /// Set once `source_` has supplied the list from the disk, or has found none.
     net::event has_read_list_;
-    /// Without `source_`: the list of the first peer that had one. Otherwise, this node could bridge two clusters.
-    std::uint64_t peers_list_id_ = 0;
-    /// The last refusal that keeps this node loading, and the time at which it lapses unless it is repeated.
-    std::string mismatch_;
-    net::monotonic_time mismatch_ends_{};
-    /// The links that `source_` has not opened yet.
-    std::set<link_id> held_back_;
-    /// Without `source_`: the last node that has refused this one as a non-member, until it accepts a link; else 0.
-    node_id refused_by_ = 0;
     /// True until `source_` has supplied a list, and while that list does not contain this node.
     bool is_non_member_ = false;
     bool have_targets_changed_ = false;
     bool is_running_ = false;
-    /// Never reset. A banned node is also fenced.
-    bool is_banned_ = false;
     bool has_lost_writes_ = false;
     /// Set once the directory is read, or the node has ended.
     net::event reading_ended_;

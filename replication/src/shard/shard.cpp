@@ -167,6 +167,16 @@ void shard::advance() {
     advance_life();
     wake_callers();
     ticked_.notify();
+    check();
+}
+
+void shard::check() const noexcept {
+    PHOENIX_ASSERT(may_write() || objects_.is_frozen(),
+                   "a fenced, departing or stopping shard accepts no writes", is_fenced_, refuses_writes_,
+                   is_stopping());
+    PHOENIX_ASSERT(is_loading() || has_loaded_.is_set(), "no caller waits for a shard that has loaded");
+    PHOENIX_ASSERT(is_stopping() || (!is_handed_over_ && !is_over_.is_set()),
+                   "only a stopping shard hands over");
 }
 
 bool shard::needs_tick() const noexcept {
@@ -558,10 +568,10 @@ void shard::freeze() noexcept {
 void shard::set_fenced(bool is_fenced) noexcept {
     is_fenced_ = is_fenced;
     quorum_.set_fenced(is_fenced);
-    if (is_fenced || refuses_writes_) {
-        objects_.freeze(is_fenced ? errc::fenced : errc::stopping);
-    } else {
+    if (may_write()) {
         objects_.thaw();
+    } else {
+        objects_.freeze(is_fenced ? errc::fenced : errc::stopping);
     }
 }
 
@@ -581,7 +591,7 @@ void shard::await_reports() {
 
 void shard::accept_writes() noexcept {
     refuses_writes_ = false;
-    if (!is_fenced_ && !is_stopping()) {
+    if (may_write()) {
         objects_.thaw();
     }
 }

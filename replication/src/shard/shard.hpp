@@ -343,6 +343,13 @@ private:
     [[nodiscard]] bool may_miss_members() const;
 
     [[nodiscard]] bool is_collection_paused() const noexcept;
+
+    [[nodiscard]] bool may_write() const noexcept {
+        return !is_fenced_ && !refuses_writes_ && !is_stopping();
+    }
+
+    /// Asserts the invariants that hold after each tick.
+    void check() const noexcept;
     void freeze() noexcept;
     void advance_life();
     void wake_callers();

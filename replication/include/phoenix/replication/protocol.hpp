@@ -223,7 +223,7 @@ public:
     [[nodiscard]] virtual std::uint64_t control_window() const noexcept { return 0; }
 
     /// True while this protocol still needs its links to finish its work. A stopping node waits up to a second for the
-    /// protocol to finish.
+    /// protocol to finish, and asks again after each tick. Call request_tick() if the work ends outside a tick.
     [[nodiscard]] virtual bool delays_stop() const noexcept { return false; }
 
     /// Sets the function behind request_tick(). Only the node calls this, or a test that drives the protocol.

@@ -302,6 +302,7 @@ net::task<> group_driver::run_bootstrap(std::shared_ptr<bootstrap_request> reque
         request->failure = std::current_exception();
     }
     request->is_done = true;
+    group_.wake();
 }
 
 } // namespace phoenix::replication::raft

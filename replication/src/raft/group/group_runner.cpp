@@ -162,7 +162,7 @@ void group_runner::log_progressed() {
 
 net::task<> group_runner::release_locks() {
     const auto is_discarded = [](const auto& each) {
-        return each.second->is_discarded;
+        return each.second->is_discarded();
     };
     if (!doubt_.empty() || std::ranges::any_of(groups_, is_discarded)) {
         co_return; // the groups start again, and their locks last
@@ -374,10 +374,10 @@ void group_runner::run_group(slot& own) {
         move_in(timers_, group, own.due, due, net::no_deadline);
     }
     move_in(writers_, group, own.awaited_record, own.driver->awaited_record(), std::uint64_t{0});
-    if (!hosted.doubt.empty() && doubt_.empty()) {
+    if (!hosted.audit().is_trusted() && doubt_.empty()) {
         // Until this node rejoins as a new member, clients must not read a state that is known to be wrong.
-        hosted.stop_applying(hosted.doubt);
-        renew(hosted.doubt);
+        hosted.stop_applying(hosted.audit().reason());
+        renew(hosted.audit().reason());
     }
     // A claim of lost entries counts only if it comes from the leader, and this member's log does not refute it.
     if (const node_id leader = hosted.core().leader().node;
@@ -385,7 +385,7 @@ void group_runner::run_group(slot& own) {
         renew(fmt::format("node {} has found that this node lacks entries which it had reported as durable",
                           leader));
     }
-    if (hosted.is_discarded) {
+    if (hosted.is_discarded()) {
         stop_requested_.set();
     }
 }

@@ -33,17 +33,16 @@ hosted_group::hosted_group(service_context& context, std::string name, state_mac
 // --- Starting and stopping.
 
 void hosted_group::start(group_host& host, saved_state before) {
+    PHOENIX_ASSERT(!is_running(), "a member runs under one host at a time");
     host_ = &host;
     started_at_ = context_.loop.now();
     state_.reset();
-    failure_.clear();
-    doubt.clear();
-    has_failed_entry_ = is_overruled = false;
-    is_discarded = false;
+    resume_applying();
+    audit_.restart();
+    is_discarded_ = false;
     skipped_.clear();
     history_.clear();
-    version_raised_at_ = {};
-    version_proposed_ = {};
+    versions_.restart();
     was_member_ = false;
     core_.emplace(context_.self, std::move(before), context_.options.group, context_.loop.random(),
                   started_at_);
@@ -54,26 +53,8 @@ void hosted_group::start(group_host& host, saved_state before) {
     logged_until_ = core_->log().last();
     core_->set_cluster_clock(context_.cluster_time);
     core_->commit_recorded();
-    const entry_log& log = core_->log();
-    const log_index recorded = log.committed();
-    // A process may have stopped during its first catch-up. The entry that adds this member follows all older data.
-    const bool has_caught_up = recorded != log_index() && log.members_at(recorded).has(core_->self());
-    readable_from_ = has_caught_up ? std::optional(recorded) : std::nullopt;
-    tail_ = {log.last(), log.last_term(), log.last_time()};
-    for (log_index index = log.last(); index > recorded && !tail_.has_commands; index = index.previous()) {
-        tail_.has_commands = is_command(log.at(index).kind);
-    }
-    set_restoring(log.snapshot().index != log_index());
-}
-
-bool hosted_group::is_tail_settled() const noexcept {
-    // An entry of a later term follows all entries of the tail that were committed.
-    if (state_.index() >= tail_.last || core_->log().term_at(state_.index()) > tail_.last_term) {
-        return true;
-    }
-    // Other entries than commands change the state only by their time.
-    const std::optional<std::chrono::microseconds> deadline = state_.next_deadline();
-    return !tail_.has_commands && (!deadline || *deadline > tail_.last_time);
+    floor_ = read_floor(*core_);
+    set_restoring(core_->log().snapshot().index != log_index());
 }
 
 std::string hosted_group::reading_obstacle() const {
@@ -83,7 +64,7 @@ std::string hosted_group::reading_obstacle() const {
     if (is_restoring_) {
         return "this node is restoring a snapshot";
     }
-    return (is_running() && readable_from_ && !is_tail_settled()
+    return (is_running() && floor_.is_known() && !floor_.is_tail_settled(state_, core_->log())
                 ? "this node has restarted, and only a leader can tell whether its last entries were "
                   "committed: "
                 : "this node does not have the data yet: ") +
@@ -97,6 +78,7 @@ void hosted_group::stop(const std::string& why) {
 }
 
 void hosted_group::close(const std::string& why) {
+    applying_ = apply_stage::failed;
     failure_ = why;
     is_stopping_ = true;
     stop(why);
@@ -120,7 +102,7 @@ void hosted_group::wake() {
 }
 
 void hosted_group::discard(const std::string& why) {
-    if (!std::exchange(is_discarded, true)) {
+    if (!std::exchange(is_discarded_, true)) {
         context_.loop.log(
             net::log_level::warning, raft_component, "raft_group_discarded",
             fmt::format("group {}: this node discards its data of the group, because {}", name_, why),
@@ -150,12 +132,12 @@ void hosted_group::step(const message& received) {
     if (core_->log().members().has(received.from)) {
         heard_at_[received.from] = context_.loop.now();
     }
-    if (!readable_from_ && request != nullptr && received.from == core_->leader() &&
+    if (!floor_.is_known() && request != nullptr && received.from == core_->leader() &&
         request->committed != log_index()) [[unlikely]] {
-        readable_from_ = request->committed;
+        floor_.set(request->committed);
     }
     if (core_->contradicted()) {
-        report_contradiction();
+        audit_.report_contradiction(*core_);
     }
     if (core_->leading() != nullptr && core_->log().committed() > committed && proposals_.size() > 0) {
         apply_for_callers();
@@ -173,27 +155,6 @@ bool hosted_group::yield_to_callers() noexcept {
     // A steady stream of commits must not hold back the heartbeats.
     has_yielded_ = std::exchange(has_woken_callers_, false) && !has_yielded_;
     return has_yielded_;
-}
-
-std::string hosted_group::describe_contradiction() const {
-    const contradiction& found = *core_->contradicted();
-    return fmt::format("node {} leads term {} of group {} with a log that contradicts this node's at entry "
-                       "{}, although the entries up to {} were committed",
-                       found.leader.node, found.term.value, name_, found.index.value,
-                       core_->log().ever_committed().value);
-}
-
-void hosted_group::report_contradiction() {
-    const contradiction& found = *core_->contradicted();
-    if (std::exchange(contradicted_in_, found.term) != found.term) {
-        context_.loop.log(net::log_level::error, raft_component, "raft_log_contradicted",
-                          describe_contradiction() + ". Check whether the disk of a voter was rolled back",
-                          {{"node", context_.self.node}, {"group", name_}, {"peer", found.leader.node}});
-    }
-    if (found.is_confirmed && doubt.empty()) {
-        doubt = describe_contradiction();
-        is_overruled = true;
-    }
 }
 
 void hosted_group::reset_peer(node_id node) {
@@ -246,7 +207,7 @@ output& hosted_group::tick() {
     const net::monotonic_time now = context_.loop.now();
     notice_leader();
     if (state_.version() < state_.versions().latest && core_->leading() != nullptr) [[unlikely]] {
-        raise_version();
+        versions_.propose(now, *core_, state_);
     }
     if (can_submit()) {
         proposals_.submit(*core_);
@@ -263,11 +224,23 @@ output& hosted_group::tick() {
     apply();
     reads_.applied(applied());
     give_up_without_quorum();
-    if (!readable_from_ && core_->leading() != nullptr) [[unlikely]] {
-        readable_from_ = core_->log().last();
+    if (!floor_.is_known() && core_->leading() != nullptr) [[unlikely]] {
+        floor_.set(core_->log().last());
     }
     poll_observer();
+    ticked_.notify_unconditional();
+    check();
     return out_;
+}
+
+void hosted_group::check() const noexcept {
+    const entry_log& log = core_->log();
+    PHOENIX_ASSERT((applying_ == apply_stage::running) == failure_.empty(),
+                   "a member stops applying for a reason");
+    PHOENIX_ASSERT(is_restoring_ || state_.index() <= log.committed(),
+                   "the state holds only committed entries", state_.index().value, log.committed().value);
+    PHOENIX_ASSERT(failure_.empty() || proposals_.size() == 0, "no proposal waits for a failed member",
+                   proposals_.size());
 }
 
 void hosted_group::notice_leader() {
@@ -393,8 +366,7 @@ void hosted_group::apply() {
     } catch (const std::exception& e) {
         // The member stops applying instead of going on with the next entry, which could make its state differ from the
         // others' unnoticed. It still stores entries and votes, so the group keeps its quorum.
-        has_failed_entry_ = true;
-        stop_applying(fmt::format("after entry {}: {}", state_.index().value, e.what()));
+        stop_applying(fmt::format("after entry {}: {}", state_.index().value, e.what()), apply_stage::stuck);
     }
     skipped_.erase(skipped_.begin(), skipped_.upper_bound(log.base()));
     changed_.set();
@@ -431,8 +403,7 @@ bool hosted_group::may_skip(log_index index) const {
 
 void hosted_group::recover() {
     const election_cause cause = is_stuck() ? election_cause::entry_skipped : election_cause::recovery;
-    has_failed_entry_ = false;
-    failure_.clear();
+    resume_applying();
     core_->set_unfit(false);
     // The upper half stays, so that the node does not look like one of a twin cluster (codec::founding).
     const std::uint64_t kept = core_->log().members().cluster_id >> 32U << 32U;
@@ -460,9 +431,14 @@ void hosted_group::apply(log_index index) {
     } else if (next.kind == save_entry) {
         host_->save_with_all();
     } else if (next.kind == version_entry) {
-        version_raised_at_ = index;
+        versions_.mark_raised(index);
     } else if (next.kind == state_report_entry) {
-        compare(state_report::decode(next.data.bytes()));
+        const state_report report = state_report::decode(next.data.bytes());
+        if (!audit_.compare(report, state_, *core_, std::max(logged_until_, versions_.raised_at()))) {
+            stop_applying("its state differs from that of the majority again, although it was just replaced. "
+                          "Make apply() deterministic, and declare a new format of the snapshots in "
+                          "state_machine::snapshot_versions()");
+        }
     } else if (next.kind < first_group_kind) {
         for (const group_event& each : history_.add(core_->log(), index)) {
             if (index > logged_until_ && next.term == core_->vote().term) {
@@ -491,65 +467,8 @@ void hosted_group::log_event(const group_event& event) const {
     }
 }
 
-void hosted_group::compare(const state_report& next) {
-    if (next.encoding != state_.encoding() && next.at > std::max(logged_until_, version_raised_at_) &&
-        std::exchange(other_encoding_, next.encoding) != next.encoding) {
-        context_.loop.log(
-            net::log_level::warning, raft_component, "raft_encodings_differ",
-            fmt::format("group {}: node {} encodes snapshot version {} differently, so the states are not "
-                        "compared. Unless a release has only appended members to structs, it must declare a "
-                        "new version in state_machine::snapshot_versions()",
-                        name_, next.by.node, state_.version()),
-            {{"node", context_.self.node}, {"group", name_}, {"peer", next.by.node}});
-    }
-    for (const member_id& each : comparison_.add(next, core_->log().members())) {
-        context_.loop.log(
-            net::log_level::error, raft_component, "raft_state_differs",
-            fmt::format("group {}: the state of node {} after entry {} differs from that of the majority",
-                        name_, each.node, next.at.value),
-            {{"node", context_.self.node}, {"group", name_}, {"peer", each.node}});
-        if (each != core_->self() || !doubt.empty()) {
-            continue;
-        }
-        // A fresh copy cures corruption. It does not cure a state machine that is not deterministic, and the node would
-        // otherwise drop its data and rejoin for ever.
-        if (states_dropped_++ == 0) {
-            doubt = "its state of group " + name_ + " differs from that of the majority";
-        } else {
-            stop_applying("its state differs from that of the majority again, although it was just replaced. "
-                          "Make apply() deterministic, and declare a new format of the snapshots in "
-                          "state_machine::snapshot_versions()");
-        }
-    }
-    if (states_dropped_ > 0 && comparison_.is_confirmed(core_->self(), core_->log().members())) {
-        states_dropped_ = 0;
-    }
-}
-
-void hosted_group::raise_version() {
-    // A new group begins with the oldest version of the release that creates it.
-    const entry_log& log = core_->log();
-    bool is_new = log.snapshot().index == log_index();
-    for (log_index index = log.last(); is_new && index > log.base(); index = index.previous()) {
-        is_new = log.at(index).kind < first_group_kind;
-    }
-    const std::uint32_t wanted = is_finalized_ ? state_.versions().latest
-                                 : is_new      ? state_.versions().oldest
-                                               : 1;
-    const std::pair proposal(core_->vote().term, wanted);
-    if (wanted > state_.version() && proposal != version_proposed_) {
-        crdt::byte_writer data;
-        data.write_varint(wanted);
-        const log_index last = log.last();
-        core_->propose(context_.loop.now(), {0, version_entry, shared_bytes::copy_of(data.bytes())});
-        if (log.last() > last) {
-            version_proposed_ = proposal;
-        }
-    }
-}
-
 bool hosted_group::finalize_upgrade() {
-    is_finalized_ = true;
+    versions_.finalize();
     wake();
     if (!is_running() || is_restoring_) {
         return false;
@@ -566,7 +485,7 @@ snapshot_point hosted_group::point() const {
 void hosted_group::set_restoring(bool is_restoring) {
     is_restoring_ = is_restoring;
     // The snapshot may have replaced the entry that raised the version, but not the reports that followed it.
-    version_raised_at_ = std::max(version_raised_at_, core_->log().base());
+    versions_.mark_raised(core_->log().base());
     core_->set_unfit(is_restoring || !failure_.empty());
     // The snapshot may include pending operations. Proposing them again retrieves their outcomes.
     proposals_.retry();
@@ -574,8 +493,14 @@ void hosted_group::set_restoring(bool is_restoring) {
     wake();
 }
 
-void hosted_group::stop_applying(const std::string& why) {
-    if (failure_.empty()) {
+void hosted_group::resume_applying() noexcept {
+    applying_ = apply_stage::running;
+    failure_.clear();
+}
+
+void hosted_group::stop_applying(const std::string& why, apply_stage stage) {
+    if (applying_ == apply_stage::running) {
+        applying_ = stage;
         failure_ = why;
         context_.loop.log(net::log_level::error, raft_component, "raft_apply_stopped",
                           fmt::format("group {} applies no further entries here: {}", name_, why),
@@ -592,7 +517,7 @@ group_status hosted_group::brief_status() const {
     now.is_running = is_running();
     now.failure = failure_;
     if (is_running() && core_->contradicted()) {
-        now.alarm = describe_contradiction();
+        now.alarm = audit_.describe_contradiction(*core_);
     } else if (context_.was_contradicted) {
         now.alarm = context_.describe_loss();
     }
@@ -827,9 +752,9 @@ net::task<> hosted_group::until_applied(log_index number) {
     }
 }
 
-net::task<> hosted_group::wait_while(obstacle reason, std::string action, net::nanoseconds timeout) {
+net::task<> hosted_group::wait_while(obstacle reason, std::string action, net::nanoseconds timeout,
+                                     net::nanoseconds retry_pause) {
     const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
-    net::event_timer timer(context_.loop, changed_);
     for (;;) {
         const std::string why = !failure_.empty() ? failure_ : is_running() ? reason() : diagnose();
         if (why.empty()) {
@@ -838,9 +763,8 @@ net::task<> hosted_group::wait_while(obstacle reason, std::string action, net::n
         if (!failure_.empty() || context_.loop.now() >= deadline) {
             throw_unavailable(action, why);
         }
-        timer.set(std::min(deadline, net::later(context_.loop.now(), options_.heartbeat_interval() / 4)));
-        changed_.reset();
-        co_await changed_.wait();
+        const net::monotonic_time due = std::min(deadline, net::later(context_.loop.now(), retry_pause));
+        co_await until_tick(due);
     }
 }
 
@@ -877,7 +801,7 @@ std::string hosted_group::diagnose() const {
         return "this node is not a member of the group";
     }
     if (core_->contradicted()) {
-        return describe_contradiction();
+        return audit_.describe_contradiction(*core_);
     }
     if (is_restoring_) {
         return "this node is restoring a snapshot";
@@ -936,6 +860,7 @@ void hosted_group::end_requests(const std::string& why) {
     proposals_.give_up(net::no_deadline, why);
     reads_.give_up(net::no_deadline, why);
     changed_.set();
+    ticked_.notify_unconditional();
     poll_observer();
 }
 

@@ -11,6 +11,7 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/raft/group.hpp>
 
+#include "base/change_signal.hpp"
 #include "raft/consensus/consensus.hpp"
 #include "raft/group/applied_state.hpp"
 #include "raft/group/group_history.hpp"
@@ -18,9 +19,11 @@
 #include "raft/group/leader_feed.hpp"
 #include "raft/group/member_watch.hpp"
 #include "raft/group/proposal_queue.hpp"
+#include "raft/group/read_floor.hpp"
 #include "raft/group/read_queue.hpp"
 #include "raft/group/service_context.hpp"
-#include "raft/group/state_comparison.hpp"
+#include "raft/group/state_audit.hpp"
+#include "raft/group/version_switch.hpp"
 
 #include <algorithm>
 #include <cstddef>
@@ -118,6 +121,9 @@ public:
     /// Makes the service restart all groups, and this one without its data. Precondition: there is a directory.
     void discard(const std::string& why);
 
+    /// True from discard() until the group has started again, without its data.
+    [[nodiscard]] bool is_discarded() const noexcept { return is_discarded_; }
+
     /// Tells the observer that the node is about to stop.
     void announce_stop();
 
@@ -194,8 +200,7 @@ public:
 
     /// See group::is_readable().
     [[nodiscard]] bool is_readable() const noexcept {
-        return is_running() && !is_restoring_ && readable_from_ && state_.index() >= *readable_from_ &&
-               state_.has_begun() && is_tail_settled();
+        return is_running() && !is_restoring_ && floor_.is_reached(state_, core_->log());
     }
 
     /// Returns the reason why the group is not is_readable(), or an empty string.
@@ -211,31 +216,29 @@ public:
 
     /// True if the log still has entries from before the last change of the snapshot version.
     [[nodiscard]] bool has_outdated_entries() const noexcept {
-        return core_->log().base() < version_raised_at_;
+        return core_->log().base() < versions_.raised_at();
     }
 
     /// Stops applying entries, and records the reason.
-    void stop_applying(const std::string& why);
+    void stop_applying(const std::string& why) { stop_applying(why, apply_stage::failed); }
 
     /// The reason why no further entry is applied; empty if all is well.
     [[nodiscard]] const std::string& failure() const noexcept { return failure_; }
 
     /// True if the only failure is an entry that cannot be applied. The state before that entry is then available.
     [[nodiscard]] bool is_stuck() const noexcept {
-        return has_failed_entry_ && is_running() && !is_restoring_ && doubt.empty();
+        return applying_ == apply_stage::stuck && is_running() && !is_restoring_ && audit_.is_trusted();
     }
 
     /// Makes this member the only one. If it is_stuck(), it skips the entries in its log that cannot be applied.
     void recover();
 
-    /// The reason why this member must drop its data and join again; empty if all is well.
-    std::string doubt;
-    /// True if `doubt` is a confirmed contradiction.
-    bool is_overruled = false;
+    [[nodiscard]] state_audit& audit() noexcept { return audit_; }
+
+    [[nodiscard]] const state_audit& audit() const noexcept { return audit_; }
+
     /// See group::prefer_cluster_id().
     std::uint64_t preferred_cluster_id = 0;
-    /// True from discard() until the group has started again, without its data.
-    bool is_discarded = false;
     group_counters counters;
 
     // --- Requests.
@@ -276,9 +279,15 @@ public:
     /// so. `reached` returns this member's last number. A member that lags can tell only after a read barrier.
     [[nodiscard]] net::task<> check_position(log_index position, std::function<log_index()> reached);
 
-    /// Waits until the group is running and `reason` returns an empty string. Calls `reason` after each applied entry,
-    /// and at short intervals. After the timeout, throws errc::unavailable with `action` and the last reason.
-    [[nodiscard]] net::task<> wait_while(obstacle reason, std::string action, net::nanoseconds timeout);
+    /// Waits until the group is running and `reason` returns an empty string. Calls `reason` after each tick, and after
+    /// `retry_pause` without one. After the timeout, throws errc::unavailable with `action` and the last reason.
+    [[nodiscard]] net::task<> wait_while(obstacle reason, std::string action, net::nanoseconds timeout,
+                                         net::nanoseconds retry_pause = net::nanoseconds::max());
+
+    /// Waits for the end of the next tick, or until the group stops. Returns false if `deadline` comes first.
+    [[nodiscard]] net::task<bool> until_tick(net::monotonic_time deadline) {
+        return ticked_.wait_until(deadline);
+    }
 
     /// Asks the leader to change the members. If the leader refuses, `*refused` is set to the reason.
     void request_change(configuration wanted, const std::shared_ptr<std::optional<refusal>>& refused);
@@ -298,18 +307,15 @@ public:
     [[nodiscard]] bool hears(const member_id& who) const;
 
 private:
-    /// The end of the log at start(). The commit index reaches the disk late, so the previous process may have applied
-    /// and confirmed entries beyond the recorded one.
-    struct log_tail {
-        log_index last;
-        term last_term;
-        std::chrono::microseconds last_time{0};
-        /// True if a command follows the recorded commit index.
-        bool has_commands = false;
-    };
+    //   running -> stuck      an entry cannot be applied; the state before it is intact
+    //   running -> failed     the state is unusable, or the group is closed
+    //   either  -> running    start() or recover()
+    enum class apply_stage : std::uint8_t { running, stuck, failed };
 
-    /// True if the state lacks no change that the previous process can have shown. Precondition: !is_restoring().
-    [[nodiscard]] bool is_tail_settled() const noexcept;
+    void stop_applying(const std::string& why, apply_stage stage);
+    void resume_applying() noexcept;
+    /// Asserts the invariants that hold after each tick.
+    void check() const noexcept;
     void notice_leader();
     void poll_observer();
     void take_answers();
@@ -324,11 +330,7 @@ private:
     void apply_or_skip(log_index index);
     /// True if the operator has allowed this member to skip the entry.
     [[nodiscard]] bool may_skip(log_index index) const;
-    /// Logs a new contradiction, and sets `doubt` if it is confirmed. Precondition for both: core().contradicted().
-    void report_contradiction();
-    [[nodiscard]] std::string describe_contradiction() const;
     void log_event(const group_event& event) const;
-    void compare(const state_report& next);
     /// True if the caller of an operation must wait for its result.
     [[nodiscard]] bool is_pending(const waiting_operation& own) const noexcept;
     /// True if the operation ends in the turn in which it began, and its caller may retry at once. It must then wait
@@ -339,8 +341,6 @@ private:
     void note_failed_request() noexcept;
     /// Returns the value for `last_test`.
     [[nodiscard]] std::string explain_failed_test() const;
-    /// Proposes a `version_entry` if one is due. Precondition: this member leads.
-    void raise_version();
     /// The time at which the leader must propose the next `time_entry`; `no_deadline` if nothing can expire.
     [[nodiscard]] net::monotonic_time time_due() const;
     /// True if requests can be passed to a leader.
@@ -361,6 +361,7 @@ private:
     group_host* host_ = nullptr;
     net::monotonic_time started_at_;
     bool is_stopping_ = false;
+    bool is_discarded_ = false;
     std::optional<consensus> core_;
     output out_;
     /// The term of the last leader that this member has known.
@@ -377,29 +378,18 @@ private:
 
     applied_state state_;
     bool is_restoring_ = false;
-    /// The entry that stale reads wait for: the last one that an earlier process has recorded as committed. Without
-    /// any, it is unknown until the first leader names one, since a state that has yet to arrive is not empty.
-    std::optional<log_index> readable_from_;
-    log_tail tail_;
+    read_floor floor_;
+    apply_stage applying_ = apply_stage::running;
+    /// Invariant: empty exactly while `applying_` is `running`.
     std::string failure_;
-    bool has_failed_entry_ = false;
-    /// The term of the last contradiction that was logged.
-    term contradicted_in_;
     std::uint64_t applied_bytes_ = 0;
     apply_budget::ticket apply_ticket_;
     apply_speed apply_speed_;
     net::monotonic_time appends_paused_until_;
     /// Commands in the log that had no effect: repeated, early, settled by a fence, or without a session.
     std::set<log_index> skipped_;
-    state_comparison comparison_;
-    /// The number of times that this process has dropped a differing state since a quorum last confirmed its state.
-    unsigned states_dropped_ = 0;
-    /// The last applied_state::encoding() of another member that was logged.
-    std::uint64_t other_encoding_ = 0;
-    bool is_finalized_ = false;
-    log_index version_raised_at_;
-    /// The term and the version of this member's last `version_entry`.
-    std::pair<term, std::uint32_t> version_proposed_;
+    state_audit audit_{context_, name_};
+    version_switch versions_;
     group_history history_;
     /// An earlier process has already written log messages for the events up to this entry.
     log_index logged_until_;
@@ -415,8 +405,9 @@ private:
     /// The id of the latest request_change(), and the place to store the leader's refusal of that request.
     std::uint64_t change_id_ = 0;
     std::weak_ptr<std::optional<refusal>> change_refused_;
-    /// Set whenever waiting coroutines should recheck their conditions. Waiters reset it.
+    /// Set when entries were applied, or the leader has changed. Waiters reset it.
     net::event changed_;
+    change_signal ticked_;
 };
 
 } // namespace phoenix::replication::raft

@@ -32,6 +32,11 @@ namespace {
 /// Edits the members. Returns the reason if the change is not possible or not complete yet, otherwise an empty string.
 using member_edit = std::function<std::string(configuration&)>;
 
+/// The pause after a refusal of the leader, or while a new member has no link.
+[[nodiscard]] net::nanoseconds change_retry_pause(const hosted_group& group) noexcept {
+    return group.context().options.group.heartbeat_interval() / 4;
+}
+
 /// Repeats a change request until the configuration is the requested one.
 class change_attempts {
 public:
@@ -60,7 +65,10 @@ public:
             return obstacle;
         }
         const service_context& context = group_.context();
-        if (why || context.loop.now() >= retry_at_) {
+        if (why) {
+            retry_at_ = std::min(retry_at_, net::later(context.loop.now(), change_retry_pause(group_)));
+        }
+        if (context.loop.now() >= retry_at_) {
             group_.request_change(std::move(wanted), refused_);
             retry_at_ = net::later(context.loop.now(), group_.election_timeout());
         }
@@ -81,7 +89,8 @@ private:
     // Catch up first, since an outdated list of members could wrongly suggest that the change has been made.
     co_await or_throw(group->catch_up(timeout, action));
     const hosted_group::obstacle attempts = change_attempts(*group, action, std::move(edit));
-    co_await group->wait_while(attempts, action, deadline - group->context().loop.now());
+    co_await group->wait_while(attempts, action, deadline - group->context().loop.now(),
+                               change_retry_pause(*group));
 }
 
 /// The `member_edit` that adds a node.
@@ -276,7 +285,6 @@ private:
 } // namespace
 
 net::task<> wait_for_membership(hosted_group* group, net::monotonic_time deadline) {
-    constexpr net::nanoseconds poll_interval = std::chrono::milliseconds(10);
     const service_context& context = group->context();
     const net::nanoseconds patience = 15 * context.options.group.election_timeout;
     net::monotonic_time end = std::min(deadline, net::later(context.loop.now(), patience));
@@ -293,9 +301,10 @@ net::task<> wait_for_membership(hosted_group* group, net::monotonic_time deadlin
                 if (!may_exist) {
                     co_return;
                 }
+                continue; // the group may have changed during the survey
             }
         }
-        co_await net::sleep_for(poll_interval);
+        co_await group->until_tick(end);
     }
     context.loop.log(
         net::log_level::warning, raft_component, "raft_not_rejoined",
@@ -426,13 +435,13 @@ net::task<> discard_group(hosted_group* group, net::nanoseconds timeout) {
         if (!std::exchange(has_asked, true)) {
             group->discard("the program has asked for it");
         }
-        return group->is_discarded ? "the groups of this node are still stopping" : "";
+        return group->is_discarded() ? "the groups of this node are still stopping" : "";
     };
     if (group->is_stuck()) {
         // wait_while() would report the failure, which ends only when the group starts again.
         const net::monotonic_time deadline = net::later(group->context().loop.now(), timeout);
         while (!discarding().empty() && group->context().loop.now() < deadline) {
-            co_await net::sleep_for(group->context().options.group.heartbeat_interval());
+            co_await group->until_tick(deadline);
         }
         if (discarding().empty()) {
             co_return; // a former leader may have sent the fatal entry again by now

@@ -297,7 +297,7 @@ net::task<> raft_service::run_groups() {
     }
     std::string doubt;
     const auto is_discarded = [](const auto& each) {
-        return each.second->is_discarded;
+        return each.second->is_discarded();
     };
     do {
         doubt = co_await run_as_member(doubt);
@@ -306,13 +306,13 @@ net::task<> raft_service::run_groups() {
 
 [[gnu::cold]] net::task<std::string> raft_service::run_as_member(std::string doubt) {
     const bool is_overruled = !doubt.empty() && std::ranges::any_of(groups_, [](const auto& each) {
-        return each.second->is_overruled;
+        return each.second->audit().found() == state_audit::verdict::overruled;
     });
     context_->was_contradicted = context_->was_contradicted || is_overruled;
     std::optional<directory_content> content;
     if (!context_->options.directory.empty()) {
         for (const auto& [id, each] : groups_) {
-            if (each->is_discarded) {
+            if (each->is_discarded()) {
                 co_await mark_discarded(context_->options.directory, id);
             }
         }
@@ -336,7 +336,10 @@ net::task<> raft_service::run_groups() {
     }
     group_runner runner(*context_, groups_, std::move(content));
     runner_ = &runner;
-    const scope_exit guard([this] { runner_ = nullptr; });
+    const scope_exit guard([this] {
+        runner_ = nullptr;
+        request_tick(); // for delays_stop()
+    });
     co_return co_await runner.run();
 }
 
@@ -501,7 +504,6 @@ net::task<> raft_service::until_rejoined(net::nanoseconds timeout) {
 }
 
 net::task<std::string> raft_service::give_up_votes(net::nanoseconds timeout) {
-    constexpr net::nanoseconds poll_interval = std::chrono::milliseconds(10);
     const net::monotonic_time deadline = net::later(context_->loop.now(), timeout);
     ++giving_up_;
     const scope_exit guard([this] {
@@ -521,7 +523,8 @@ net::task<std::string> raft_service::give_up_votes(net::nanoseconds timeout) {
                 " still needs this node's vote: check that its other voters are up, and that a member with a "
                 "disk can take over";
         }
-        co_await net::sleep_for(poll_interval);
+        hosted_group* const group = needed->second.get();
+        co_await group->until_tick(deadline);
     }
 }
 

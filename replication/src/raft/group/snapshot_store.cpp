@@ -240,7 +240,7 @@ net::task<> snapshot_store::run_restore(net::semaphore::permit, std::unique_ptr<
         if (error != nullptr && error->code() == errc::unreadable_data) {
             // Damaged bytes are cured by another member's copy. Intact bytes that cannot be decoded are not: that copy
             // would fail in the same way, and this one would be gone.
-            group_.doubt = why;
+            group_.audit().distrust(state_audit::verdict::doubted, why);
             group_.wake();
         } else if (dynamic_cast<const crdt::decode_error*>(&e) != nullptr) {
             group_.stop_applying(why + ". If a release has changed the format, it must declare that in "

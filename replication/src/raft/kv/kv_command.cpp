@@ -154,7 +154,7 @@ std::vector<std::byte> kv_reply::encode(std::uint64_t offset) const {
 
 bool has_left_group(const hosted_group& in) noexcept {
     // A member that doubts its data fails only until it has joined again.
-    return in.is_stopping() || in.was_removed() || (!in.failure().empty() && in.doubt.empty());
+    return in.is_stopping() || in.was_removed() || (!in.failure().empty() && in.audit().is_trusted());
 }
 
 net::task<result<kv::receipt>> await_kv_reply(hosted_group* in, net::task<result<receipt>> request,

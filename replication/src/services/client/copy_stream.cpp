@@ -1,5 +1,6 @@
 #include "services/client/copy_stream.hpp"
 
+#include <phoenix/config.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
 #include <fmt/format.h>
@@ -24,9 +25,9 @@ copy_stream::copy_stream(std::shared_ptr<copy_source> source, const codec::limit
 
 copy_stream::copy_stream(std::shared_ptr<copy_source> source, const codec::limits& bounds,
                          std::size_t loaded_max)
-    : source_(std::move(source)), bounds_(bounds), whole_states_(false), has_topics_(true),
-      loaded_max_(loaded_max), is_complete_(true), covered_(source_->objects().changes()),
-      next_erasure_(source_->erasures_end()), selected_(std::in_place) {}
+    : source_(std::move(source)), bounds_(bounds), whole_states_(false), is_complete_(true),
+      covered_(source_->objects().changes()), next_erasure_(source_->erasures_end()),
+      selected_(std::in_place), loads_(topic_loads{loaded_max}) {}
 
 void copy_stream::select(copy_topic topic) {
     is_frame_due_ = true;
@@ -36,8 +37,8 @@ void copy_stream::select(copy_topic topic) {
         }
         topic.type = type->id();
         selected_.value().insert(topic);
-        loading_.insert(topic);
-        unsent_topics_.push_back(std::move(topic));
+        loads_.value().unfinished.insert(topic);
+        loads_->unsent.add(std::move(topic));
     }
 }
 
@@ -45,22 +46,8 @@ void copy_stream::deselect(copy_topic topic) {
     if (const object_type* const type = source_->objects().types().find(topic.type)) {
         topic.type = type->id();
         selected_.value().erase(topic);
-        loading_.erase(topic);
+        loads_.value().unfinished.erase(topic);
     }
-}
-
-const stored_object* copy_stream::next_in(const copy_topic& topic, std::size_t& budget) {
-    const object_store& objects = source_->objects();
-    const object_type& type = *objects.types().find(topic.type);
-    if (!search_) {
-        search_ = topic.is_prefix ? prefix_walk::in_any_order(type, topic.key)
-                                  : prefix_walk::single(type, topic.key);
-    }
-    const stored_object* const object = search_->next(objects.table(), budget);
-    if (search_->is_done()) {
-        search_.reset();
-    }
-    return object;
 }
 
 void copy_stream::step_in_topic(std::size_t& budget) {
@@ -74,24 +61,21 @@ void copy_stream::step_in_topic(std::size_t& budget) {
         return;
     }
     const stored_object* object = nullptr;
-    if (unsent_topics_.empty()) {
-        object = source_->objects().table().find_at(postponed_.extract(postponed_.begin()).value());
+    if (const std::size_t topics = loads_->unsent.size(); topics == 0) {
+        object =
+            source_->objects().table().find_at(loads_->postponed.extract(loads_->postponed.begin()).value());
     } else {
-        object = next_in(unsent_topics_.front(), budget);
-        // A topic stays in the queue until the step after its last object, when that object has been sent.
-        if (!search_) {
-            unsent_topics_.pop_front();
-            is_frame_due_ = true;
-        }
-        if (unsent_topics_.empty()) {
-            loading_ = {};
+        object = loads_->unsent.next(source_->objects(), budget);
+        is_frame_due_ = is_frame_due_ || loads_->unsent.size() < topics;
+        if (loads_->unsent.empty()) {
+            loads_->unfinished = {};
         }
     }
     const std::uint64_t version = object != nullptr ? version_of(object->type(), object->key()) : 0;
     if (version == 0) {
         return;
     }
-    postponed_.erase(object->index());
+    loads_->postponed.erase(object->index());
     if (object->is_large(crdt::slice_purpose::transfer) && !object->is_removed()) {
         visit_slice(*object, version);
     } else {
@@ -129,67 +113,58 @@ bool copy_stream::step(const admission& admit, std::size_t& budget) {
         }
         return false;
     }
-    // Topics and changes take turns, so that a large prefix does not hold up the objects that the client has.
-    is_topics_turn_ = budget > 0 && is_loading() && (!is_topics_turn_ || (!pass_ && covered_ >= wanted_));
-    if (is_topics_turn_) {
-        step_in_topic(budget);
-    } else {
-        step_in_pass(admit, budget);
+    if (loads_) {
+        // Topics and changes take turns, so that a large prefix does not hold up the objects that the client has.
+        loads_->has_turn =
+            budget > 0 && is_loading() && (!loads_->has_turn || (!pass_ && covered_ >= wanted_));
+        if (loads_->has_turn) {
+            step_in_topic(budget);
+            return entry_.has_value();
+        }
     }
-    return is_topics_turn_ && entry_;
+    step_in_pass(admit, budget);
+    return false;
 }
 
 void copy_stream::step_in_pass(const admission& admit, std::size_t& budget) {
-    if (!pass_) {
-        pass_ = pass{source_->objects().changes(), source_->objects().indices(),
-                     source_->changed_since(covered_)};
-        if (!is_complete_ && selected_) {
-            pass_->indices.emplace();
-            pass_->topics = selected_->without_overlaps();
-        }
+    if (!pass_ && !is_complete_ && selected_) {
+        pass_.emplace(*source_, *selected_);
+    } else if (!pass_) {
+        pass_.emplace(*source_, covered_);
     }
-    if (!pass_->topics.empty() && pass_->position == pass_->indices->size()) {
-        const stored_object* const object = next_in(pass_->topics.back(), budget);
-        if (!search_) {
-            pass_->topics.pop_back();
-        }
-        if (object == nullptr || object->index() >= pass_->end) {
-            return;
-        }
-        pass_->indices->assign(1, static_cast<std::uint32_t>(object->index()));
-        pass_->position = 0;
+    const stored_object* const object = pass_->next(budget);
+    if (pass_->is_done()) {
+        return end_pass();
     }
-    const std::size_t index = next_index(*pass_);
-    if (index == no_index) {
-        covered_ = pass_->changes;
-        pass_.reset();
-        is_frame_due_ = is_frame_due_ || !is_complete_;
-        is_complete_ = true;
-    } else if (const stored_object* const object = source_->objects().table().find_at(index)) {
-        visit(*object);
-        if (entry_ && entry_->state != nullptr && admit && !admit(entry_->state)) {
-            entry_.reset();
-            --pass_->position;
-            is_paused_ = true;
-            sliced_.reset();
-            sliced_after_.erase(index);
-            unsliced_ = index;
-        } else if (sliced_ && !has_topics_) {
-            --pass_->position;
-        } else {
-            unsliced_ = no_index;
-        }
+    if (object == nullptr) {
+        return;
+    }
+    visit(*object);
+    if (entry_ && entry_->state != nullptr && admit && !admit(entry_->state)) {
+        pause_before(*object);
+    } else if (sliced_ && !loads_) {
+        pass_->repeat(); // for the next slice
+    } else {
+        unsliced_ = no_index;
     }
 }
 
-std::size_t copy_stream::next_index(pass& current) const noexcept {
-    if (current.indices) {
-        return current.position < current.indices->size() ? (*current.indices)[current.position++] : no_index;
-    }
-    const std::size_t index = source_->objects().table().find_changed(current.position, covered_);
-    current.position = index + 1;
-    // Later objects are left to the next pass, so that this one ends even if the store keeps growing.
-    return index < current.end ? index : no_index;
+void copy_stream::end_pass() noexcept {
+    PHOENIX_ASSERT(pass_->last_change() >= covered_, "a client's copy never goes back", pass_->last_change(),
+                   covered_);
+    covered_ = pass_->last_change();
+    pass_.reset();
+    is_frame_due_ = is_frame_due_ || !is_complete_;
+    is_complete_ = true;
+}
+
+void copy_stream::pause_before(const stored_object& object) noexcept {
+    is_paused_ = true;
+    entry_.reset();
+    pass_->repeat();
+    sliced_.reset();
+    sliced_after_.erase(object.index());
+    unsliced_ = object.index();
 }
 
 void copy_stream::visit(const stored_object& object) {
@@ -199,7 +174,7 @@ void copy_stream::visit(const stored_object& object) {
         return;
     }
     const bool has_slices = is_sliced(object.type(), object.key());
-    const bool is_postponed = has_topics_ && (has_slices || postponed_.contains(object.index()));
+    const bool is_postponed = loads_ && (has_slices || loads_->postponed.contains(object.index()));
     if (is_postponed && !object.is_removed()) {
         return; // the end of its slices brings all changes
     }
@@ -212,14 +187,14 @@ void copy_stream::visit(const stored_object& object) {
         if (has_slices) {
             sliced_.reset();
         }
-        postponed_.erase(object.index());
+        loads_->postponed.erase(object.index());
     } else if (has_slices || (!is_complete_ && needs_slices())) {
         return visit_slice(object, version);
     }
     const auto sliced = sliced_after_.extract(object.index());
     const std::uint64_t known = sliced && is_complete_ ? std::max(covered_, sliced.mapped()) : covered_;
     // The client may not have an object of an unfinished topic yet, or may have it from an earlier stream.
-    const bool is_of_new_topic = loading_.covers(object.type().id(), object.key());
+    const bool is_of_new_topic = loads_ && loads_->unfinished.covers(object.type().id(), object.key());
     const bool takes_delta = !whole_states_ && !is_postponed && (!is_of_new_topic || sliced);
     std::string key(object.key());
     if (crdt::byte_writer content; object.is_removed() && !object.write_content(content)) {
@@ -231,10 +206,10 @@ void copy_stream::visit(const stored_object& object) {
         if (is_of_new_topic) {
             sliced_after_[object.index()] = object.changed();
         }
-    } else if (!needs_slices() || (has_topics_ && object.is_removed())) {
+    } else if (!needs_slices() || (loads_ && object.is_removed())) {
         entry_ = unsent_entry{replace, version, std::move(key), source_->state_of(object, version)};
-    } else if (has_topics_) {
-        postponed_.insert(object.index());
+    } else if (loads_) {
+        loads_->postponed.insert(object.index());
     } else {
         visit_slice(object, version);
     }
@@ -301,10 +276,10 @@ std::optional<codec::frame> copy_stream::next(std::size_t window, const admissio
     std::size_t budget = copy_steps_max;
     std::size_t loaded = 0;
     const auto can_go_on = [&] {
-        return has_work() && (budget > 0 || (has_topics_ && (pass_ || covered_ < wanted_)));
+        return has_work() && (budget > 0 || (loads_ && (pass_ || covered_ < wanted_)));
     };
     for (std::size_t steps = 0; steps < steps_max && bytes < target && can_go_on(); ++steps) {
-        if (!entry_ && step(admit, budget) && ++loaded == loaded_max_) {
+        if (!entry_ && step(admit, budget) && ++loaded == loads_->frame_states_max) {
             budget = 0;
         }
         if (!entry_) {
@@ -322,14 +297,24 @@ std::optional<codec::frame> copy_stream::next(std::size_t window, const admissio
         bytes += message.entries.back().state.size();
         entry_.reset();
     }
+    check();
     if (!std::exchange(is_frame_due_, false) && message.entries.empty()) {
         return std::nullopt;
     }
     message.time_us = source_->objects().wall_time();
-    message.is_complete = is_complete_ && unsent_topics_.empty();
+    message.is_complete = is_complete_ && (!loads_ || loads_->unsent.empty());
     codec::frame frame = codec::encode(message, bounds_);
     unacknowledged_bytes_ += unacknowledged_.emplace_back(frame.bytes().size());
     return frame;
+}
+
+void copy_stream::check() const noexcept {
+    PHOENIX_ASSERT(!loads_ || (is_complete_ && selected_), "a stream of topics needs no first pass");
+    PHOENIX_ASSERT(!is_paused_ || (pass_ && !entry_), "a stream pauses between two objects of a pass");
+    PHOENIX_ASSERT(!entry_ || entry_->offset == 0 || entry_->offset < entry_->state->size(),
+                   "an entry is kept only while a part of it is unsent", entry_->offset);
+    PHOENIX_ASSERT(covered_ <= source_->objects().changes(), "the client has only changes that exist",
+                   covered_);
 }
 
 void copy_stream::acknowledge(std::uint64_t frames) {

@@ -13,16 +13,16 @@
 #include <phoenix/codec/detail/generated/client.hpp>
 #include <phoenix/codec/detail/generated/membership.hpp>
 
+#include "services/client/change_pass.hpp"
 #include "services/client/copy_source.hpp"
 #include "services/client/topic_set.hpp"
-#include "shard/store/prefix_walk.hpp"
+#include "services/client/topic_walk.hpp"
 
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <functional>
-#include <limits>
 #include <map>
 #include <memory>
 #include <optional>
@@ -52,7 +52,7 @@ public:
 
     /// The number of topics that are selected, or that wait for their turn if these are more.
     [[nodiscard]] std::size_t topics() const noexcept {
-        return selected_ ? std::max(selected_->size(), unsent_topics_.size()) : 0;
+        return selected_ ? std::max(selected_->size(), loads_ ? loads_->unsent.size() : 0) : 0;
     }
 
     /// Asks for the changes up to this number (object_store::changes) to be sent.
@@ -64,7 +64,7 @@ public:
     /// True if the frames so far contain all changes up to this number.
     [[nodiscard]] bool covers(std::uint64_t changes) const noexcept {
         // The end of a series of slices may follow the pass that has skipped its object, and take several frames.
-        return is_complete_ && !is_loading() && !(has_topics_ && entry_) && covered_ >= changes;
+        return is_complete_ && !is_loading() && !(loads_ && entry_) && covered_ >= changes;
     }
 
     /// True if there is work, and fewer than `window` bytes are unacknowledged.
@@ -87,17 +87,18 @@ public:
     void acknowledge(std::uint64_t frames);
 
 private:
-    struct pass {
-        /// The number of the last change before the pass.
-        std::uint64_t changes;
-        /// The number of places at that time.
-        std::size_t end;
-        /// The places to visit; nothing if the store is searched.
-        std::optional<std::vector<std::uint32_t>> indices;
-        /// The next index in `places`, or the next place of the search.
-        std::size_t position = 0;
-        /// The first pass over a selection takes its `indices`, one at a time, from the last of these topics.
-        std::vector<copy_topic> topics = {};
+    /// The work that a stream of select() does beside its passes. These make no slices then, so that a large collection
+    /// holds up no other object.
+    struct topic_loads {
+        /// The number of first states in a frame.
+        std::size_t frame_states_max;
+        topic_walk unsent = {};
+        /// The topics that were selected since `unsent` was last empty.
+        topic_set unfinished = {};
+        /// The indices of the large objects that a pass has left to step_in_topic().
+        std::set<std::size_t> postponed = {};
+        /// True if the last step was one of step_in_topic().
+        bool has_turn = false;
     };
 
     struct unsent_entry {
@@ -124,7 +125,7 @@ private:
 
     /// True if step_in_topic() has work.
     [[nodiscard]] bool is_loading() const noexcept {
-        return !unsent_topics_.empty() || !postponed_.empty() || (has_topics_ && sliced_);
+        return loads_ && (!loads_->unsent.empty() || !loads_->postponed.empty() || sliced_);
     }
 
     [[nodiscard]] bool is_sliced(const object_type& type, std::string_view key) const noexcept {
@@ -133,17 +134,16 @@ private:
 
     /// Returns the id of the latest version that the client reads; 0 if it does not want the object.
     [[nodiscard]] std::uint64_t version_of(const object_type& type, std::string_view key) const;
-    /// Returns the next object of a topic. Returns null if `budget` is spent, or at the end, where it resets `search_`.
-    [[nodiscard]] const stored_object* next_in(const copy_topic& topic, std::size_t& budget);
-    /// Visits one slice, one object of `unsent_topics_`, or one of `postponed_`, which may set `entry_`.
+    /// Visits one slice, or one unsent or postponed object of `loads_`, which may set `entry_`.
     void step_in_topic(std::size_t& budget);
     /// Visits one object for the present pass, or for a new one, which may set `entry_`.
     void step_in_pass(const admission& admit, std::size_t& budget);
     /// Visits one erasure or object. `budget` limits the search for the objects of topics. Returns true if the step has
     /// loaded an object of a topic.
     bool step(const admission& admit, std::size_t& budget);
-    /// Returns no_index at the end of the pass.
-    [[nodiscard]] std::size_t next_index(pass& current) const noexcept;
+    void end_pass() noexcept;
+    /// Takes back the visit of an object that was not admitted.
+    void pause_before(const stored_object& object) noexcept;
     void visit(const stored_object& object);
     /// Makes the next entry of a series of slices, or begins one.
     void visit_slice(const stored_object& object, std::uint64_t version);
@@ -151,14 +151,13 @@ private:
     /// Moves `entry`, or a part with at most `state_bytes_max` bytes, into the message.
     static void append(unsent_entry& entry, std::size_t state_bytes_max, codec::client_objects& message);
     void check_key(const unsent_entry& entry) const;
+    /// Asserts the invariants that hold between two frames.
+    void check() const noexcept;
 
     std::shared_ptr<copy_source> source_;
     std::vector<std::uint64_t> types_;
     codec::limits bounds_;
     bool whole_states_;
-    /// True for a stream of select(). Its passes make no slices, so that a large collection holds up no other object.
-    bool has_topics_ = false;
-    std::size_t loaded_max_ = std::numeric_limits<std::size_t>::max();
     /// True once the first pass has ended.
     bool is_complete_ = false;
     bool is_paused_ = false;
@@ -168,15 +167,9 @@ private:
     std::uint64_t next_erasure_;
     /// Empty if the client wants all objects of its types.
     std::optional<topic_set> selected_;
-    std::deque<copy_topic> unsent_topics_;
-    /// The topics that were selected since `unsent_topics_` was last empty.
-    topic_set loading_;
-    /// The indices of the large objects that a pass has left to step_in_topic().
-    std::set<std::size_t> postponed_;
-    bool is_topics_turn_ = false;
-    /// The progress of next_in().
-    std::optional<prefix_walk> search_;
-    std::optional<pass> pass_;
+    /// Empty unless this is a stream of select().
+    std::optional<topic_loads> loads_;
+    std::optional<change_pass> pass_;
     std::optional<unsent_entry> entry_;
     std::optional<sliced_object> sliced_;
     /// The last change that the slices of each object are known to contain, by index.

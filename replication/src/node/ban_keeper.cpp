@@ -1,0 +1,152 @@
+#include "node/ban_keeper.hpp"
+
+#include <phoenix/replication/error.hpp>
+
+#include "cluster/list_rules.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <memory>
+
+namespace phoenix::replication::detail {
+
+namespace {
+
+[[nodiscard]] std::string describe_ban(node_id node) {
+    return fmt::format(
+        "node {} was removed for good, and stays out with its present data: restart it with an empty "
+        "directory to join again",
+        node);
+}
+
+} // namespace
+
+ban_keeper::ban_keeper(const context& node) noexcept
+    : loop_(node.loop), shard_(node.ordinary), members_(node.members), list_(node.members.list()),
+      mesh_(node.sessions), incarnations_(node.incarnations), review_(node.review),
+      departures_(node.departures), has_past_(node.has_past) {}
+
+result<> ban_keeper::expect_removable(const departure_plan& plan) const {
+    const auto refuse = [&](std::string_view why) {
+        return result<>::rejected(errc::invalid_request, fmt::format("node {} {}", plan.node, why));
+    };
+    const auto row = list_.rows().find(plan.node);
+    if (list_.number() != 0) {
+        return refuse("cannot be forgotten, since the member list is Raft-managed: remove it from the list "
+                      "(member_service::remove)");
+    }
+    if (plan.node == self().node || mesh_.find(plan.node) != nullptr) {
+        return refuse("is running: stop it first");
+    }
+    // A configured member stays one. But only its ban accepts the loss of its shards, so that it can return empty.
+    if (!list_.configured().empty() && plan.kind != departure::with_loss && list_.is_listed(plan.node)) {
+        return refuse(
+            "cannot be forgotten in this way, since the members are configured: restart them without its "
+            "id, and then forget it");
+    }
+    if (row == list_.rows().end()) {
+        return refuse("has never been a member");
+    }
+    if (list_.is_banned(plan.node)) {
+        return refuse("is forgotten already");
+    }
+    return expect_no_ban();
+}
+
+net::task<result<>> ban_keeper::remove_member(departure_plan wanted, net::nanoseconds timeout) {
+    if (result<> allowed = expect_removable(wanted); !allowed) {
+        co_return allowed;
+    }
+    const auto plan = std::make_shared<const departure_plan>(wanted);
+    const net::monotonic_time deadline = net::later(loop_.now(), timeout);
+    const result<std::uint64_t> checked = co_await departures_.check(plan, deadline);
+    // The node may have returned meanwhile.
+    if (result<> allowed = checked ? expect_removable(wanted) : result<>(checked); !allowed) {
+        co_return allowed;
+    }
+    members_.merge({.node = wanted.node, .ban = checked.value});
+    co_return result<>(checked);
+}
+
+result<> ban_keeper::expect_no_ban() const {
+    return stays_out()
+               ? result<>::rejected(list_.is_outdated() ? errc::stale : errc::banned, describe_own_ban())
+               : result<>();
+}
+
+std::string ban_keeper::describe_own_ban() const {
+    return list_.is_outdated() ? describe_outdated(self().node) : describe_ban(self().node);
+}
+
+void ban_keeper::stay_out() {
+    if (!shard_.is_stopping()) {
+        shard_.suspend();
+    }
+    incarnations_.retire();
+    shard_.objects().freeze(list_.is_outdated() ? errc::stale : errc::banned);
+    if (list_.is_outdated()) {
+        loop_.log(net::log_level::error, node_component, "data_outdated", describe_own_ban(),
+                  {{"node", self().node}});
+    } else {
+        loop_.log(net::log_level::error, node_component, "banned", describe_own_ban(),
+                  {{"node", self().node}});
+    }
+}
+
+void ban_keeper::admit(const session_peer& peer) {
+    const node_id node = peer.replica.node;
+    const auto row = list_.rows().find(node);
+    const bool has_ban = row != list_.rows().end() && row->second.ban != 0;
+    // A banned peer's word does not count. If two sides have banned each other by force, both go on, apart.
+    if (has_ban && row->second.bans(peer.first_incarnation)) {
+        throw handshake_refused(close_reason::banned, describe_ban(node));
+    }
+    if (peer.receiver_ban != 0 && shard_.guard().is_valid_incarnation(peer.receiver_ban)) {
+        members_.merge({.node = self().node, .ban = peer.receiver_ban});
+    }
+    if (stays_out() || list_.is_banned(self().node)) {
+        throw handshake_refused(list_.is_outdated() ? close_reason::outdated : close_reason::banned,
+                                describe_own_ban());
+    }
+    if (has_ban) {
+        members_.merge(
+            {.node = node, .first_incarnation = std::min(peer.first_incarnation, peer.replica.incarnation)});
+    }
+}
+
+void ban_keeper::enforce() {
+    if (!stays_out() && list_.is_outdated()) {
+        stay_out();
+    }
+    // An emptied node knows no bans. If it has loaded from a banned one, it must not pass that data on.
+    if (!stays_out() && review_.relies_on_banned_peer()) {
+        loop_.log(
+            net::log_level::error, node_component, "loaded_from_banned_node",
+            "this node has loaded its data from a node that was removed for good, so it shares that ban",
+            {{"node", self().node}});
+        members_.merge({.node = self().node, .ban = self().incarnation});
+    }
+    if (!stays_out() && list_.is_banned(self().node) && !shard_.is_stopping()) {
+        const std::uint64_t ban = list_.rows().at(self().node).ban;
+        if (!has_past_ && shard_.others().known_nodes() == 0 && shard_.guard().is_valid_incarnation(ban)) {
+            // This process began empty, and has met no node. Its data only seems older than the ban, as its clock is behind.
+            incarnations_.overtake(ban);
+            members_.merge({.node = self().node, .first_incarnation = self().incarnation});
+        } else {
+            stay_out();
+        }
+    }
+    for (session* const each : mesh_.all()) {
+        const session_peer& peer = each->peer();
+        const auto row = list_.rows().find(peer.replica.node);
+        if (row != list_.rows().end() && row->second.bans(peer.first_incarnation)) {
+            mesh_.close(*each, close_reason::banned, describe_ban(peer.replica.node));
+        } else if (stays_out() && !peer.is_admin_client()) {
+            mesh_.close(*each, list_.is_outdated() ? close_reason::outdated : close_reason::banned,
+                        describe_own_ban());
+        }
+    }
+}
+
+} // namespace phoenix::replication::detail

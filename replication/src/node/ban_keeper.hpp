@@ -1,0 +1,66 @@
+// Removes members for good, and keeps their data out of the cluster. If this node is the banned one, it stops working.
+//
+//   bans.admit(peer);                               // at the end of each handshake
+//   bans.enforce();                                 // after the member list has changed
+//
+// A node that has missed a closing is outdated, and stays out in the same way. Use the class only on the loop's thread.
+#pragma once
+
+#include "node/copy_review.hpp"
+#include "node/departure_check.hpp"
+#include "node/incarnation_keeper.hpp"
+
+#include <string>
+
+namespace phoenix::replication::detail {
+
+class ban_keeper {
+public:
+    /// The parts of the node. They must outlive this object, which must outlive its tasks.
+    struct context {
+        net::loop& loop;
+        shard& ordinary;
+        member_exchange& members;
+        mesh& sessions;
+        incarnation_keeper& incarnations;
+        const copy_review& review;
+        departure_check& departures;
+        /// True if the node has restored members or changes from its disk.
+        const bool& has_past;
+    };
+
+    explicit ban_keeper(const context& node) noexcept;
+
+    /// See node_admin::remove_member().
+    [[nodiscard]] net::task<result<>> remove_member(departure_plan wanted, net::nanoseconds timeout);
+
+    /// True once this node stays out, because it is banned or outdated. That lasts until the process ends.
+    [[nodiscard]] bool stays_out() const noexcept { return incarnations_.is_retired(); }
+
+    /// Rejects if this node stays_out().
+    [[nodiscard]] result<> expect_no_ban() const;
+    /// Learns of a ban from a peer. Throws handshake_refused if the peer or this node is banned.
+    void admit(const session_peer& peer);
+    /// Closes the links of banned nodes, and all links to members if this node is banned.
+    void enforce();
+
+private:
+    [[nodiscard]] const crdt::replica_id& self() const noexcept { return shard_.self(); }
+
+    /// Rejects a removal that the present members forbid.
+    [[nodiscard]] result<> expect_removable(const departure_plan& plan) const;
+    void stay_out();
+    [[nodiscard]] std::string describe_own_ban() const;
+
+    net::loop& loop_;
+    shard& shard_;
+    member_exchange& members_;
+    const member_list& list_;
+    mesh& mesh_;
+    incarnation_keeper& incarnations_;
+    const copy_review& review_;
+    departure_check& departures_;
+    const bool& has_past_;
+};
+
+} // namespace phoenix::replication::detail

@@ -1,0 +1,46 @@
+// Tells the other members whether this node may lack writes that it has confirmed (codec::member::may_lack_writes).
+//
+// A node that starts empty or damaged is in doubt until it has heard enough members to have all such writes again.
+// Meanwhile, no peer takes its copy as evidence. Use the class only on the loop's thread.
+#pragma once
+
+#include "shard/shard.hpp"
+
+#include <cstdint>
+#include <map>
+
+namespace phoenix::replication::detail {
+
+class copy_review {
+public:
+    /// The references must outlive this object. `has_past` is true if the disk had members or changes.
+    copy_review(shard& ordinary, member_exchange& members, net::event& work, const bool& has_past) noexcept
+        : shard_(ordinary), members_(members), list_(members.list()), work_(work), has_past_(has_past) {}
+
+    /// True while each tick must call review().
+    [[nodiscard]] bool is_due() const noexcept { return is_due_; }
+
+    /// Must be called after the member list has changed.
+    void members_changed() { is_due_ = is_due_ || list_.rows().at(self().node).may_lack_writes(); }
+
+    /// Updates this node's row.
+    void review();
+
+    /// True if this node is in doubt, and has loaded its data from a node that was banned before.
+    [[nodiscard]] bool relies_on_banned_peer() const;
+
+private:
+    [[nodiscard]] const crdt::replica_id& self() const noexcept { return shard_.self(); }
+
+    shard& shard_;
+    member_exchange& members_;
+    const member_list& list_;
+    net::event& work_;
+    const bool& has_past_;
+    /// The cluster time at which this process first opened, or 0; and the incarnations to which it was linked then.
+    std::uint64_t opened_us_ = 0;
+    std::map<node_id, std::uint64_t> loaded_from_;
+    bool is_due_ = true;
+};
+
+} // namespace phoenix::replication::detail
