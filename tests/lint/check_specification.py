@@ -2,7 +2,7 @@
 
 A row has four cells: functions of the specification, C++ names, tests, and a note. A name is a link to its header,
 whose code must contain each part of the name. A test is a link to the file that defines the test case.
-Likewise, each numbered promise on the page of guarantees has a row with its tests.
+Likewise, each numbered promise on the page of guarantees ends with links to its tests.
 """
 
 import posixpath
@@ -14,6 +14,7 @@ import tree
 PAGE = "docs/reference/specification.md"
 GUARANTEES = "docs/reference/guarantees.md" # in the same folder
 LINK = re.compile(r"\[`?([^\]`]+)`?\]\(([^)]+)\)")
+LAST_LINKS = re.compile(rf"(?:{LINK.pattern}(?:, )?)+$")
 
 
 def has_name(code, name):
@@ -39,9 +40,9 @@ def check_cell(root, files, cell, kind, exists):
 
 def check_promises(root, files):
     text = tree.read(root, GUARANTEES)
-    tests = dict(re.findall(r"^\| (\d+) \|(.*)\|$", text, re.MULTILINE))
-    for promise in re.finditer(r"^(\d+)\. ", text, re.MULTILINE):
-        for message in check_cell(root, files, tests.get(promise[1], ""), "test", has_test):
+    for promise in re.finditer(r"^\d+\. .*(?:\n +\S.*)*", text, re.MULTILINE):
+        tests = LAST_LINKS.search(" ".join(promise[0].split()))
+        for message in check_cell(root, files, tests[0] if tests else "", "test", has_test):
             yield tree.Finding(GUARANTEES, tree.line_of(text, promise.start()), message)
 
 

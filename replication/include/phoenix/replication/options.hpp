@@ -141,7 +141,7 @@ enum class copied_data : std::uint8_t {
     separate,
 };
 
-/// The start and the stop of a node (docs/reference/guarantees.md, "Starting and stopping").
+/// The start and the stop of a node (docs/internals/life-cycle.md).
 struct start_stop_options {
     /// Lets a node without data of its own finish loading after 10 s, even if its peers have not answered. It may then
     /// serve an empty state in place of the cluster's data. Such a start is logged and counted.
@@ -177,7 +177,7 @@ struct anti_entropy_options {
     repair_method method = repair_method::tree_and_sketches;
 };
 
-/// The data that garbage collection must keep (docs/reference/guarantees.md, "Absent members").
+/// The data that garbage collection must keep (docs/internals/garbage-collection.md, "Absent members").
 struct retention_options {
     /// The size of the removed objects, in bytes, that a node keeps for absent members. Beyond that, it forgets them, and
     /// these members need a complete state transfer on their return. 0 stands for a quarter of node_options::memory_max

@@ -1,7 +1,7 @@
 // The file of a backup: a sequence of items in compressed blocks with checksums (storage/block_file.hpp).
 //
 // Each item begins with its kind. The first item is the head, and the last one counts the others, which reveals a file
-// that was cut off. docs/internals/files.md lists their contents.
+// that was cut off.
 #pragma once
 
 #include <phoenix/codec/detail/generated/common.hpp>

@@ -8,7 +8,6 @@
 // All copies share one journal, and each has a snapshot of its own. Copies are numbered in the order of their creation.
 // A copy exists if the manifest lists it, or if it is younger than the manifest. So a new copy costs no write, and
 // a copy is dropped by writing a manifest without it. A node that never had a keyspace has no manifest file.
-// docs/internals/files.md describes the format.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
