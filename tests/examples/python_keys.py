@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the section "redis_value" of docs/reference/wire-encodings.md against running peers, with the decoder in
+"""Checks the section "redis_value" of tools/resp/README.md against running peers, with the decoder in
 tests/support/redis_value.py.
 
   python_keys.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
@@ -53,7 +53,7 @@ def expect_same_keys(client, redis):
 
 
 def the_documented_example_is_right(client, redis):
-    page = "docs/reference/wire-encodings.md"
+    page = "tools/resp/README.md"
     text = (ROOT / page).read_text()
     state = bytes.fromhex("".join(re.findall(r"(?m)^\| state \| `([0-9a-f ]+)`", text)))
     expect(REDIS_VALUE.decode(Reader(state[1:])).content == [state[1:]], "expected the documented content for the documented state")

@@ -1,5 +1,5 @@
 """The keys of phoenix-peer, as a type for the package in examples/python. It follows "redis_value" in
-docs/reference/wire-encodings.md."""
+tools/resp/README.md."""
 
 import re
 from itertools import groupby

@@ -1,4 +1,4 @@
-// The methods with which an admin client inspects a node's copies of placed shards (docs/reference/wire-clients.md).
+// The methods with which an admin client inspects a node's copies of placed shards.
 #pragma once
 
 #include <phoenix/codec/detail/frame_reader.hpp>

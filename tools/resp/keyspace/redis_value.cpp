@@ -234,7 +234,7 @@ std::optional<std::string_view> redis_value::peek_string(std::span<const std::by
             }
         }
     };
-    // The format is described in docs/reference/wire-encodings.md.
+    // The format is described in tools/resp/README.md.
     skip_numbers(1); // the version of the encoding
     for (std::uint64_t writers = in.read_varint(); writers > 0; --writers) {
         skip_numbers(2);                    // the replica
