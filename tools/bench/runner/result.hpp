@@ -109,7 +109,7 @@ struct result {
     /// Returns the greatest possible error of a latency between two of `nodes`.
     [[nodiscard]] double clock_error_us() const;
 
-    /// Returns the document that --json prints. docs/guides/benchmarking.md describes its main fields.
+    /// Returns the document that --json prints. The names of its figures include their units.
     [[nodiscard]] boost::json::object to_json() const;
 
     /// Returns the payload throughput during a part of the test, in bits per second. Partly received one-way messages

@@ -8,8 +8,17 @@
 //   const result<> written = co_await hits.update(three);
 //   if (written) { std::cout << hits->value(); }         // includes the write
 //
-// A client needs no id, and nobody waits for it. docs/guides/clients.md describes the guarantees. Use it only on its
+// A client needs no id, and nobody waits for it. docs/guides/writing-a-peer.md is the guide. Use it only on its
 // loop's thread. Destroy it before the loop, but only after run() and its other tasks have ended.
+//
+// The member applies a client's operations to its own state, so a removal also removes data that the client has not
+// seen yet. A slow client skips intermediate states, and changes that were made together may arrive apart.
+//
+// In a keyspace, any member can serve the client, and levels count the replicas. A write begins when the client's
+// previous write of that key has ended; writes of different keys have no order. If a replica fails in between, the next
+// one may lack the previous write, unless that has met the level `all`. A member that is cut off from the replicas
+// keeps serving the last states. The objects that its clients select must fit into serving_options::client_bytes_max,
+// or it refuses or disconnects clients.
 //
 // Members must admit clients, with accept_client_reads() or accept_client_writes() (accept_clients.hpp).
 #pragma once

@@ -11,7 +11,7 @@
 //   const node_status status = node.call([](replication::node& n) { return n.status(); }).get();
 //
 // All member functions but the destructor are thread-safe. Those that block throw errc::invalid_request on the node's
-// own thread. The calls and writes of one thread begin in order. docs/guides/threads.md is the guide. Link
+// own thread. The calls and writes of one thread begin in order. docs/guides/embedding.md is the guide. Link
 // phoenix::threads.
 //
 // A forked child lacks the node's thread. There, writes, flush(), calls, views and all functions that block fail with

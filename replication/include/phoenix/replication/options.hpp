@@ -236,7 +236,7 @@ struct election_options {
 
 // --- Services.
 
-/// The clients that a node serves (docs/guides/clients.md).
+/// The clients that a node serves (docs/guides/writing-a-peer.md).
 struct serving_options {
     /// Maximum number of clients (client.hpp) that a node serves at a time; may be 0. Further clients are refused.
     std::size_t clients_max = 4096;
@@ -395,7 +395,7 @@ struct node_options {
     /// writes of all members until it is upgraded or forgotten (docs/internals/life-cycle.md, "Newcomers").
     bool admits_restrictive_nodes = false;
     /// Calls node_admin::finalize_upgrade() as soon as all members run the new release, which leaves no time for a
-    /// rollback.
+    /// rollback. Also set `peers` or `members`, or a node that starts without data finalizes alone.
     bool finalizes_upgrades = false;
     /// The number of shards for the fields of agents, for each replication factor: 1 to 4096. It must be equal on all
     /// nodes, and cannot change later.

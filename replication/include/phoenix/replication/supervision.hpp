@@ -6,6 +6,7 @@
 //
 // run_daemon() (daemon.hpp) starts all of them. A service with its own main() takes those that it needs, and one with
 // its own HTTP server leaves out metrics_server: docs/guides/writing-a-peer.md lists the paths. Link phoenix::daemon.
+// Such a server sends /metrics as `text/plain; version=0.0.4`, /health as JSON, and the status page as HTML in UTF-8.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>

@@ -8,7 +8,51 @@
 //   });
 //   std::cout << telemetry::to_string(metrics.collect());
 //
-// docs/reference/metrics.md lists the metrics of a node. docs/guides/logging.md describes its logs.
+// docs/reference/metrics.md lists the metrics of a node. docs/guides/embedding.md describes its logs.
+//
+// These are the main events of the log, each with its fields. `node` is the id of the logging node, `peer` that of
+// another node, and `reason` a text for people.
+//
+// - started, metrics_started, clients_started, failed, writes_lost: node. A daemon logs these at any level.
+// - link_up: node, peer, incarnation, address, relay, dialled. It may repeat without a link_down.
+// - link_down: node, peer, address, reason.
+// - link_refused: node, address, reason, and as peer the id that the other side claims, or 0.
+// - link_direct: node, peer, address. A relayed link has moved back to the direct path.
+// - detour_failed: node, peer, relay, reason.
+// - dial_failed: node, address, reason, refused.
+// - handshake_failed: node, address, reason.
+// - resolve_failed: address, reason.
+// - restored: node, objects, milliseconds.
+// - loading, new_incarnation, fenced: node, incarnation.
+// - caught_up: node, complete, missing.
+// - lenient_start: node, missing.
+// - loading_stalled: node, peer, reason.
+// - loading_blocked, recording_failed, credentials_invalid, certificate_expiring, certificate_unusable: node, reason.
+// - stopping, banned, restoring, restore_complete, late_renewal, recording_resumed, credentials_replaced,
+//   causal_late_operation, causal_operation_dropped, causal_state_failed, causal_handler_failed: node.
+// - entry_dropped, loss_accepted, lag_recovered, transfer_sending, transfer_sent, transfer_requested,
+//   transfer_received, transfer_cancelled, transfer_unreported: node, peer.
+// - type_skipped: node, peer, type.
+// - lag_growing: node, peer, seconds, batches.
+// - undelivered: node, batches.
+// - time_adopted: node, seconds.
+// - time_provisional: node, compared, members.
+// - repaired: node, objects.
+// - object_corrupt, wrong_join: node, key.
+// - shard_dropped, shard_incomplete, shard_failed: node, keyspace, shard.
+// - keyspace_mismatch: node, keyspace, peer.
+// - field_write_lost: field.
+// - data_outdated, closing_refusal: peer.
+// - member_row_dropped: directory, peer.
+// - journal_stalled, journal_has_room, raft_id_lost, stamp_missing: directory.
+// - journal_full, journal_interrupted, journal_length_failed, snapshot_failed, data_damaged, directory_lost,
+//   final_sync_failed: directory, reason.
+// - raft_leader_elected: node, group, term, leader, reason.
+// - raft_quorum_lost, raft_members_changed: node, group, term.
+// - raft_group_discarded: node, group, reason.
+// - raft_lock_delayed: group, reason.
+// - raft_snapshot_failed, raft_checkpoint_failed, raft_data_damaged, raft_apply_stopped, backup_partial: reason.
+// - watch_restarts: no fields.
 #pragma once
 
 #include <phoenix/net/log.hpp>
@@ -230,11 +274,14 @@ private:
 
 namespace phoenix::replication {
 
-// --- Structured logs. docs/guides/logging.md describes the format, and lists the events.
+// --- Structured logs. The top of this file lists the events.
 
 /// Returns the record as a JSON object and a line feed. The result is valid JSON in UTF-8 for any input, and has at
 /// most net::log_line_bytes_max bytes. `common` is added to the record's fields; of several fields with one name, only
 /// the first is written. `dropped` is the number of earlier lines that could not be written.
+///
+/// The object has the members `time`, `level`, `component`, `event`, `fields` and `message`. A line that was shortened
+/// has `"truncated":true`. Integers beyond 2^53 - 1 are written as strings, since many parsers would round them.
 [[nodiscard]] std::string to_json_line(const net::log_record& record,
                                        std::span<const net::log_field> common = {},
                                        std::uint64_t dropped = 0);

@@ -1,4 +1,4 @@
-// The member's side of the protocol for clients (docs/guides/clients.md): keeps their copies current, and applies their
+// The member's side of the protocol for clients (client.hpp): keeps their copies current, and applies their
 // writes.
 //
 //   client_server clients(objects, host, frames, bytes_max);

@@ -22,6 +22,10 @@
 //
 // As everywhere in Asio, a coroutine that may be cancelled needs a strand if its executor has several threads.
 //
+// Asio 1.22 needs ASIO_HAS_CO_AWAIT=1 for asio::awaitable with clang and libstdc++. Its adapters hide the executor of
+// co_spawn, so write as_tuple(bind_executor(strand, use_task)) if the coroutine runs on another thread. In that version
+// and in Boost 1.81, redirect_error does not accept use_task: use as_tuple to get an error code.
+//
 // Phoenix's co_spawn needs a loop inside an io_context, and must be called on the thread that runs that context. To
 // cancel the task, bind a cancellation slot to the completion token. For Boost.Asio, see boost.hpp.
 #pragma once
