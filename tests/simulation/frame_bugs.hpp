@@ -5,7 +5,7 @@
 //   send(bugs.strikes(frame.kind()) ? bugs.alter(frame) : frame);
 //
 // Each seed has bugs in some kinds of frames and bodies. Half of these bugs repeat the same mistake. The lies that
-// docs/reference/threats.md lists as undetectable are left out.
+// docs/operating/security.md lists as undetectable are left out.
 #pragma once
 
 #include <phoenix/codec/detail/message.hpp>

@@ -121,8 +121,7 @@ def try_debian(work, build):
     install = "DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends"
 
     run("chroot", root, "bash", "-c", f"{install} /srv/phoenix-peer_*.deb redis-tools iproute2")
-    guide = (ROOT / "docs/operating/README.md").read_text()
-    # The lines before the secret build the peer from the sources.
+    guide = (ROOT / "docs/gateway.md").read_text()
     recipe = re.search(r"^\(umask 077.*?^```", guide, re.M | re.S)[0].removesuffix("```")
     output = run_isolated(f"ip link set lo up; cd /srv\n{{ {recipe} }} 2> log", "chroot", root)
     if output.splitlines()[-4:] != ["1", "1", "OK", ""]:

@@ -21,8 +21,9 @@ from systemd_unit import check_sample_configuration
 
 
 def check_manifest(cluster):
-    """Edits the manifest with the command of the guide."""
-    edit = re.search(r"^    (sed .*\\\n.*kubernetes\.yaml) \|", (ROOT / "docs/operating/kubernetes.md").read_text(), re.M)[1]
+    """Edits the manifest with the command of the guide, but not in place."""
+    guide = (ROOT / "docs/operating/kubernetes.md").read_text()
+    edit = "sed " + re.search(r"^    sed -i (.*\\\n.*\.yaml)$", guide, re.M)[1]
     manifest = subprocess.run(edit, shell=True, cwd=ROOT, capture_output=True, text=True, check=True).stdout
     arguments = [each.replace("/etc/phoenix", str(cluster.folder)).replace("$(POD_NAME)", "phoenix-0")
                  .replace("--id-from-hostname", "--id=1") for each in re.findall(r"^ +- (--\S+)$", manifest, re.M)]

@@ -286,8 +286,9 @@ def check(machine):
     machine.until("test -e /run/booted", "Kubernetes to start", PATIENCE)
     machine.until("kubectl get serviceaccount default", "the controllers to start", PATIENCE)
     machine.join_network()
-    # prepare() has built the image.
-    machine.run("docker() { :; }\n" + guide_blocks("Start")[0], PATIENCE)
+    # The unedited manifest runs phoenix-peer, which also needs a password.
+    password = '--from-literal=password="$(head -c 24 /dev/urandom | base64)"'
+    machine.run(guide_blocks("Start")[0].replace("generic phoenix", f"generic phoenix {password}"), PATIENCE)
     cluster = Cluster(machine)
     cluster.until_healthy(3)
     load = Load(cluster)

@@ -25,9 +25,12 @@ MAIN_PROCESS = "systemctl show --value --property MainPID phoenix-peer"
 
 
 def guide_blocks():
-    """Returns the code blocks in the guide's section on systemd."""
+    """Returns the commands of the guide's section on systemd, with the names that the package uses, and between them the
+    settings from the gateway's page."""
     section = re.search(r"^### systemd\n(.*?)^### ", (ROOT / "docs/operating/README.md").read_text(), re.M | re.S)[1]
-    return re.findall(r"^```\w+\n(.*?)^```", section, re.M | re.S)
+    start, install_certificates = re.findall(r"^```\w+\n(.*?)^```", section, re.M | re.S)
+    settings, = re.findall(r"^```toml\n(.*?)^```", (ROOT / "docs/gateway.md").read_text(), re.M | re.S)
+    return start.replace("catalog", "phoenix-peer"), settings, install_certificates.replace("node.", "server.")
 
 
 def configure(lines):

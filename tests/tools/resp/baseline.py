@@ -493,7 +493,7 @@ def names_of(given):
     names = {f"phoenix-peer {flag}" for flag in flags(given.program)}
     for subcommand in re.findall(r"^  ([\w-]+)", output_of(admin, "--help").partition("Subcommands:")[2], re.M):
         names |= {f"phoenix-admin {subcommand} {flag}" for flag in flags(admin, subcommand)}
-    table = (ROOT / "docs/reference/metrics.md").read_text()
+    table = "".join((ROOT / "docs/reference" / page).read_text() for page in ("metrics.md", "peer-commands.md"))
     names |= {f"{kind} {name}" for name, kind in re.findall(r"^\| `((?:phoenix|process)_\w+)` \| (\w+) \|", table, re.M)}
     with Cluster(given.program) as cluster:
         # A peer that dials another answers at once, although it is loading.

@@ -26,7 +26,7 @@ from peers.processes import HOST, ROOT, Cluster, Process, expect_timely, free_po
 from raft_group import ask
 
 ALERTS = ROOT / "tools/deploy/alerts.yml"
-TABLE = ROOT / "docs/reference/metrics.md"
+TABLES = (ROOT / "docs/reference/metrics.md", ROOT / "docs/reference/peer-commands.md")
 # These series exist only briefly. tests/replication/telemetry covers the series of transfers.
 FLEETING = ("phoenix_transfer_", "phoenix_gc_blocked")
 # The metrics of features that the peers of this test do not use.
@@ -102,9 +102,10 @@ def check_output(peer, text):
         reply = client.makefile("rb").read()
         expect(reply.startswith(b"HTTP/1.1 200 ") and reply.endswith(b"\r\n\r\n"), f"expected a head without a body, found {reply}")
     served = dict(re.findall(r"^# TYPE ((?:phoenix|process)_\w+) (\w+)", text.decode(), re.M))
-    rows = dict(re.findall(r"^\| `((?:phoenix|process)_\w+)` \| (\w+) \|", TABLE.read_text(), re.M))
+    tables = "".join(page.read_text() for page in TABLES)
+    rows = dict(re.findall(r"^\| `((?:phoenix|process)_\w+)` \| (\w+) \|", tables, re.M))
     differing = {name for name, _ in served.items() ^ rows.items() if not name.startswith(FLEETING + UNUSED)}
-    expect(not differing, f"expected {TABLE.name} to agree with the peer about {sorted(differing)}")
+    expect(not differing, f"expected the tables of metrics to agree with the peer about {sorted(differing)}")
     unknown = set(re.findall(r"phoenix_\w+", ALERTS.read_text())) - set(rows)
     expect(not unknown, f"expected the alerts to use only known metrics, found {sorted(unknown)}")
     say(f"promtool accepts {len(served)} metrics in {len(text)} bytes, and all are documented")

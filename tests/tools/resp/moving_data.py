@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The commands of docs/operating/moving-data.md move all keys from redis-server to a cluster."""
+"""The commands of docs/gateway.md move all keys from redis-server to a cluster."""
 
 import re
 import subprocess
@@ -12,7 +12,7 @@ from judge import expect
 from peers.processes import HOST, Cluster, Process, free_ports
 from raft_group import ask, start_group
 
-PAGE = Path(__file__).resolve().parents[3] / "docs/operating/moving-data.md"
+PAGE = Path(__file__).resolve().parents[3] / "docs/gateway.md"
 BINARY = bytes(range(256)) + b"\r\n"
 
 
@@ -40,7 +40,8 @@ def contents(server):
 def check(given, random):
     judge.tool("redis-cli")
     program = judge.tool("redis-server", "redis-server")
-    commands, = re.findall(r"(?:^    .*\n)+", PAGE.read_text(), re.M)
+    section = re.search(r"^## Move data from Redis\n(.*?)^## ", PAGE.read_text(), re.M | re.S)[1]
+    commands, = re.findall(r"(?:^    .*\n)+", section, re.M)
     with Cluster(given.program) as cluster:
         _, peer = start_group(cluster, 2)
         port = free_ports(1)[0]

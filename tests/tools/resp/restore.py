@@ -241,7 +241,7 @@ def a_restore_needs_no_disks(given, saved):
 
 def the_guide_copies_keys_back(given, cluster, live, saved):
     judge.tool("redis-cli")
-    section = re.search(r"^### Copy a few keys back\n(.*?)^### ", (ROOT / "docs/operating/disks.md").read_text(), re.M | re.S)[1]
+    section = re.search(r"^## Copy keys from a backup\n(.*?)^## ", (ROOT / "docs/gateway.md").read_text(), re.M | re.S)[1]
     listen, resp = free_ports(2)
     words = {"7500": listen, "6500": resp, "6401": live.port, "restore monday": f"restore {saved.path}"}
     start, copy = (re.sub("|".join(words), lambda found: str(words[found[0]]), textwrap.dedent(block))

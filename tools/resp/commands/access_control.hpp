@@ -1,4 +1,4 @@
-// The password of a peer, and the logins of its clients. See docs/operating/access.md.
+// The password of a peer, and the logins of its clients. See docs/gateway.md.
 //
 //   access_control access;                            // without a password
 //   access.configure(options);

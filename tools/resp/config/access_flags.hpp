@@ -1,5 +1,5 @@
 // The flags of phoenix-peer that say who may connect, and how. Their names are those of Redis. See
-// docs/operating/access.md.
+// docs/gateway.md.
 //
 //   access_flags given;
 //   given.add_to(flags);

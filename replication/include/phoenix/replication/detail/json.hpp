@@ -1,4 +1,4 @@
-// Writes the value of an object as JSON, for `phoenix-admin get`. docs/operating/admin.md lists the forms.
+// Writes the value of an object as JSON, for `phoenix-admin get`. docs/operating/admin.md describes the output.
 //
 //   json_writer out(bytes_max);
 //   write_json(out, prices);
