@@ -1,7 +1,7 @@
 // A store for web sessions that keeps each session on three nodes, and grows while it runs:
 //   session-store ID ZONE DIRECTORY CLIENT_ADDRESS ADDRESS PEER_ADDRESS...
 // Clients send lines to any node: `PUT id seconds text`, `GET id`, `RENEW id seconds` and `DEL id`.
-// docs/guides/session-store.md starts three nodes, and adds three more.
+// docs/guides/keyspaces.md starts three nodes, and adds three more.
 #include <phoenix/net/line_reader.hpp>
 #include <phoenix/net/parse_number.hpp>
 #include <phoenix/net/serve.hpp>

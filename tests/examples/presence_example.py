@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The example `presence` prints the lines that docs/guides/presence.md shows.
+"""The example `presence` prints the lines that docs/guides/messages.md shows.
 
   presence_example.py PRESENCE
 """
@@ -14,7 +14,7 @@ import search_path  # noqa: F401
 import judge
 from peers.processes import ENDS_WITH_US, free_ports
 
-DOCUMENT = Path(__file__).resolve().parents[2] / "docs/guides/presence.md"
+DOCUMENT = Path(__file__).resolve().parents[2] / "docs/guides/messages.md"
 
 
 def start(*arguments):

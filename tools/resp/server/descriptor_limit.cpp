@@ -8,7 +8,7 @@ namespace resp {
 
 std::size_t make_room_for_clients(std::size_t wanted) noexcept {
     // Descriptors reserved for files, links to peers, and connections that are waiting to be served. In addition, the
-    // closed streams of the two loops may hold an eighth of all descriptors (docs/guides/networking.md).
+    // closed streams of the two loops may hold an eighth of all descriptors (net/stream.hpp).
     constexpr rlim_t others = 192;
     rlimit limit{};
     if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) {

@@ -335,8 +335,8 @@ public:
 
     /// Returns the first `limit` entries that a cursor of this log has not seen, wherever they stand. A reader that
     /// goes on with `next` gets no entry twice, and misses only trimmed ones. These are a gap, unless collection has
-    /// dropped their last trace: see docs/reference/types.md. Takes O(log n) for each entry that it returns and for
-    /// each writer, and copies the cursor.
+    /// dropped their last trace. That happens if the log was empty, and for a node's earlier processes that have no
+    /// entries left. Takes O(log n) for each entry that it returns and for each writer, and copies the cursor.
     [[nodiscard]] page since(const log_cursor& cursor, std::size_t limit = 1000) const {
         page found{.next = cursor};
         found.has_gap = detail::log_chains::pass_trimmed(found.next, trimmed_);

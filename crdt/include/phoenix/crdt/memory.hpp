@@ -4,7 +4,8 @@
 //
 //   const std::size_t bytes = sizeof(race) + heap_meter()(race);
 //
-// The built-in types need nothing from you. docs/guides/memory.md says what a type of your own should provide.
+// The built-in types need nothing from you. A class of your own without heap_bytes() is measured by encoding it, which
+// usually gives too low a figure. If it has a large table of its own, hold that in a reclaimed_ptr.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>

@@ -9,7 +9,7 @@
 // Every node delivers each operation once, and only after all operations that it depends on. Implement a handler for
 // operations of your own. For sets, registers and counters, use pure_store, at the end of this file.
 //
-// docs/guides/causal.md describes restarts, stability and the bounds. Source: K. Birman, A. Schiper, P. Stephenson,
+// docs/guides/messages.md describes restarts and stability. Source: K. Birman, A. Schiper, P. Stephenson,
 // Lightweight Causal and Atomic Group Multicast (1991).
 #pragma once
 
@@ -122,7 +122,9 @@ public:
     virtual void deliver(const operation& delivered) = 0;
 
     /// Announces that the operations in `stable` are causally stable: they are in the past of all operations that will
-    /// be delivered from now on. docs/guides/causal.md lists the exceptions. The vector only grows.
+    /// be delivered from now on. The vector only grows. The exceptions are operations of a node that was not a member,
+    /// of a fenced process, or of a node that has lost its data and finished loading without its peers. These are
+    /// delivered like any other, and counted in causal_counters::late.
     virtual void stabilize(const crdt::version_vector& /*stable*/) {}
 
     /// Returns the effects of all operations so far, for a checkpoint that replaces them in the log. After an exception,
@@ -152,7 +154,7 @@ public:
     ///
     /// The operation is queued while this node is loading or lacks an operation in `after`, or if the caller is the
     /// handler. Operations are delivered in the order of the calls, except that later ones can overtake an operation
-    /// that waits for `after`.
+    /// that waits for `after`. The queue holds 1 MiB, and drops an operation after 30 s.
     ///
     /// Throws errc::overloaded if the queue or the log is full. Throws errc::compacted while this node cannot merge a
     /// checkpoint, and errc::unavailable while it cannot deliver an operation (causal_status::failure). Also throws the

@@ -179,7 +179,8 @@ public:
     /// Like update(), but returns a task that waits until this write and all earlier ones of the node meet a level.
     /// The call itself, not the task, makes the write. The result is `rejected` with one of the errors above, or
     /// `unconfirmed` with errc::level_not_met after the timeout. The write stays if the task is cancelled. Never call
-    /// this within node::batch(). Takes no token: see node::reach() and node::token().
+    /// this within node::batch(). Takes no token: see node::reach() and node::token(). If the write changes
+    /// nothing, for example because another node has made the same change, the task waits like node::write_barrier().
     template <class Change>
     [[nodiscard]] net::task<result<acknowledgements>> update(Change&& change, const call_options& options) {
         static_assert(

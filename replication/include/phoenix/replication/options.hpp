@@ -156,7 +156,8 @@ struct slow_peer_options {
     /// are at most half as large. With `nanoseconds::max()`, it gets all batches that the log keeps.
     net::nanoseconds transfer_after = std::chrono::seconds(1);
     /// The lag of a linked peer at which node::throttle() makes writers wait; zero for no limit. Keep it above the
-    /// longest round trip. Peers that are loading, or are catching up after an absence, do not count.
+    /// longest round trip. Peers that are loading, or are catching up after an absence, do not count. A peer that
+    /// hangs holds up the writers for up to 10 s.
     net::nanoseconds lag_max{0};
 };
 
@@ -245,7 +246,7 @@ struct serving_options {
     std::size_t client_bytes_max = 32UL * 1024 * 1024;
 };
 
-/// Presence (docs/guides/presence.md).
+/// Presence (docs/guides/messages.md).
 struct presence_options {
     /// Entries are hidden once their owner has been silent for this long: 100 ms to 1 h, and the same on all
     /// nodes. Outages of less than three fifths of this time hide nothing.
@@ -259,7 +260,7 @@ struct presence_options {
     void validate() const;
 };
 
-/// Publish and subscribe (docs/guides/pubsub.md).
+/// Publish and subscribe (docs/guides/messages.md).
 struct pubsub_options {
     /// Further messages for a node are dropped while this many bytes wait to be sent to it. At least 64 KiB.
     std::size_t backlog_bytes_max = 32UL * 1024 * 1024;

@@ -6,7 +6,8 @@
 //   for (const auto& each : lobby.entries()) { ... each.owner.node, each.value ... }
 //
 // An entry is hidden once its node has been out of reach for 5 s, and is shown again if the node returns. Presence
-// is not a lock: nodes that are cut off from each other see different entries. docs/guides/presence.md has the details.
+// is not a lock: nodes that are cut off from each other see different entries. docs/guides/messages.md has the details.
+// The names of rooms that begin with "phoenix." are reserved.
 //
 // T needs an encoding (crdt/bytes.hpp), but no registration. Use the same T for a room on all nodes: an entry that
 // cannot be decoded is an error. Use all handles only on the loop's thread. They may outlive the node.

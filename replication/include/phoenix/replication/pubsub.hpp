@@ -6,7 +6,7 @@
 //   other.channels().publish("news", "tea is ready");
 //
 // A message arrives at most once, and in the order of its publishing node. Nothing is stored or repeated: see
-// docs/guides/pubsub.md. Use this class only on the loop's thread.
+// docs/guides/messages.md. Use this class only on the loop's thread.
 #pragma once
 
 #include <phoenix/net/task.hpp>

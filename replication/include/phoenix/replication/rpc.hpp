@@ -40,6 +40,7 @@ struct rpc_limits {
 };
 
 /// A method. Nodes compare only the name, so choose a new name when a type changes, unless a struct only gains members.
+/// A handler that may ignore all future members of the request says so by serving crdt::kept<Request>.
 template <crdt::byte_value Request, crdt::byte_value Reply>
 struct rpc_method {
     /// 1 to 128 bytes, which must outlive the calls. Names that begin with "phoenix." are reserved.

@@ -5,7 +5,7 @@
 //   const std::optional<cache_entry> found = co_await cache.get("price", 100ms);
 //
 // A read that begins after an update was done never returns an older value, on any node. A miss is always possible.
-// docs/guides/agents.md describes the protocol, and the limits of this guarantee.
+// docs/guides/agents.md describes the limits of this guarantee.
 //
 // Use the service only on the loop's thread. It must outlive its node and its tasks, and serves only one node. A
 // cancelled task throws net::errc::canceled; its update then has the outcome `unknown`.

@@ -4,7 +4,7 @@
 //   self.add(*service);                             // a node does this itself
 //   const std::uint64_t id = service->join("lobby", value);
 //
-// docs/guides/presence.md describes the protocol. The service is idle until it has heard of an entry. It may outlive
+// codec/schema/presence.fbs describes the protocol. The service is idle until it has heard of an entry. It may outlive
 // its node. Use it only on the loop's thread.
 #pragma once
 

@@ -13,6 +13,15 @@
 // nodes wait, not while they compute. A node is reachable at its address, and its own program can also use the
 // loopback address. Tests inject faults through this class; the plan (plan.hpp) adds random faults. A fault
 // that ends a node takes effect after the current event. A world and all of its nodes belong to one thread.
+//
+// A test that depends on one of these differences from Linux needs a real kernel:
+// - Machine N has one interface, with the Nth address of 10.0.0.0/8. IPv6 exists only on ::1 and for multicast groups.
+// - Loopback takes plan::loopback_latency, so a refusal or a reset does not yet fail the very next call.
+// - Free ports are assigned in ascending order, and there is no TIME_WAIT.
+// - Only the receiver's buffer limits the TCP data in transit. `send_buffer_bytes` and `nodelay` have no effect.
+// - A UDP send never waits, and there is no MTU.
+// - Lookups take no time, and know only `localhost` and the names given to name_host() and name_service().
+// - There are no descriptors, so `prepare` hooks are not called. Files have no links, owners or permissions.
 #pragma once
 
 #include <phoenix/net/connect.hpp>

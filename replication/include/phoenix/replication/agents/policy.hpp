@@ -35,6 +35,9 @@ enum class durability_level : std::uint8_t {
 };
 
 /// The rule that combines concurrent writes of a plain value. A CRDT merges concurrent changes by its own rules.
+///
+/// With `semantic`, an update takes time in proportion to the whole value. An item of a list has no identity but its
+/// value, so changing it removes it and inserts a new one: keep records that several writers edit in a map.
 enum class conflict_strategy : std::uint8_t {
     last_writer,  ///< the write with the latest hybrid time wins
     first_writer, ///< the write with the earliest hybrid time wins

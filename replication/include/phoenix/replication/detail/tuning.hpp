@@ -61,7 +61,7 @@ struct store_options {
     std::size_t key_bytes_max = 64UL * 1024;
     crdt::hybrid_clock_options clock = {};
 
-    /// Limits for the number of recently used objects that stay unpacked (docs/guides/memory.md). Between them, the
+    /// Limits for the number of recently used objects that stay unpacked (docs/guides/scaling.md). Between them, the
     /// number grows if that avoids conversions. A store with at most `unpacked_objects_min` objects packs none. Unless
     /// the two are equal, objects that cannot be changed in place also stay unpacked while they are being changed.
     std::size_t unpacked_objects_min = 2048;

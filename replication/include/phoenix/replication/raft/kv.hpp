@@ -359,6 +359,9 @@ public:
     /// their requests. The timeout limits that wait, and never the work. Meanwhile, `key` has the value `holder`, which
     /// all members can read and watch. A write to the key makes the holder give up the lock. Also throws
     /// errc::limit_exceeded if `key` and `holder` do not fit into a command.
+    ///
+    /// Two holders are never valid at once, unless a machine is suspended, the lock's lease is revoked by its id, or
+    /// group::recover() loses the grant.
     [[nodiscard]] net::task<result<>> with_lock(std::string key, std::string holder,
                                                 std::chrono::milliseconds length,
                                                 std::function<net::task<>(const held_lock&)> work,
