@@ -1,6 +1,6 @@
 """The documents law: links and the names of pages resolve, C++ in a page is quoted from a source that a test runs, and
 the front page is short. Each top-level folder with code has a README, and each public header of the libraries starts
-with a comment about its purpose.
+with a comment about its purpose. Guides and examples use only supported headers and names.
 
 A quotation consists of consecutive whole lines; only their indentation may differ. Code that needs a library which the
 tests lack is exempt if its first line begins with "// Not compiled".
@@ -22,6 +22,8 @@ QUOTABLE = re.compile(
     r"|examples/[\w-]+/(agent|all-cores|bench-mine|catalog|custom-state|discover|echo|embed-node|hits|gateway|presence"
     r"|roster|rpc|session-store|simulate-mine|tls-echo)\.cpp")
 NOT_COMPILED = "// Not compiled"
+FOR_USERS = re.compile(r"docs/guides/|docs/tutorial|examples/|tests/guides/|README")
+UNSUPPORTED = re.compile(r"\bdetail(/|::)\w+|\bunstable(::|\.hpp)|\.\./(net|codec|crdt|replication)/src/")
 
 FENCED = re.compile(r"^ *```(?P<language>\S*)[^\n]*\n(?P<code>.*?)^ *```$", re.DOTALL | re.MULTILINE)
 LINK = re.compile(r"\]\((?!\w+:)([^\s)]+)\)")
@@ -76,6 +78,12 @@ def check_comments(root, path):
             yield from check_target(root, name[0], path, tree.line_of(text, name.start()))
 
 
+def check_supported(root, path):
+    for number, line in enumerate(tree.read(root, path).splitlines(), 1):
+        if found := UNSUPPORTED.search(line):
+            yield tree.Finding(path, number, f"expected only supported headers and names, found {found[0]}")
+
+
 def check(root, files):
     findings, known = [], set(files)
     folders = {path.split("/")[0] for path in files if path.endswith(tree.CODE) and "/" in path}
@@ -89,6 +97,8 @@ def check(root, files):
             findings += check_page(root, path, sources)
         elif path.endswith(COMMENTED) or path.startswith("scripts/"):
             findings += check_comments(root, path)
+        if FOR_USERS.match(path):
+            findings += check_supported(root, path)
         if path.endswith(".hpp") and path.split("/")[0] in tree.FLOORS:
             start = re.sub(r"\A\s*#pragma once\s*", "", tree.read(root, path)).lstrip()
             if not re.match(r"//[/!]?\s*\w|/\*[*!]?\s*\w", start):

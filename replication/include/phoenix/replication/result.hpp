@@ -8,7 +8,8 @@
 //   if (region) { std::cout << region.value; }
 //
 // A read changes nothing, so it is either `ok` or `rejected`. Cancellation, exceptions of the caller's own functions,
-// and mistakes of the program, such as a type that is not registered, are thrown instead.
+// and mistakes of the program, such as a type that is not registered, are thrown instead. So are the refusals of calls
+// that do not wait, such as update() without a level. Not every compiler warns if the result of a co_await is dropped.
 #pragma once
 
 #include <phoenix/net/task.hpp>
