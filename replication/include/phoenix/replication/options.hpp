@@ -141,7 +141,7 @@ enum class copied_data : std::uint8_t {
     separate,
 };
 
-/// The start and the stop of a node (docs/reference/guarantees.md, "Starting and stopping").
+/// The start and the stop of a node (docs/internals/life-cycle.md).
 struct start_stop_options {
     /// Lets a node without data of its own finish loading after 10 s, even if its peers have not answered. It may then
     /// serve an empty state in place of the cluster's data. Such a start is logged and counted.
@@ -156,7 +156,8 @@ struct slow_peer_options {
     /// are at most half as large. With `nanoseconds::max()`, it gets all batches that the log keeps.
     net::nanoseconds transfer_after = std::chrono::seconds(1);
     /// The lag of a linked peer at which node::throttle() makes writers wait; zero for no limit. Keep it above the
-    /// longest round trip. Peers that are loading, or are catching up after an absence, do not count.
+    /// longest round trip. Peers that are loading, or are catching up after an absence, do not count. A peer that
+    /// hangs holds up the writers for up to 10 s.
     net::nanoseconds lag_max{0};
 };
 
@@ -177,7 +178,7 @@ struct anti_entropy_options {
     repair_method method = repair_method::tree_and_sketches;
 };
 
-/// The data that garbage collection must keep (docs/reference/guarantees.md, "Absent members").
+/// The data that garbage collection must keep (docs/internals/garbage-collection.md, "Absent members").
 struct retention_options {
     /// The size of the removed objects, in bytes, that a node keeps for absent members. Beyond that, it forgets them, and
     /// these members need a complete state transfer on their return. 0 stands for a quarter of node_options::memory_max
@@ -236,7 +237,7 @@ struct election_options {
 
 // --- Services.
 
-/// The clients that a node serves (docs/guides/clients.md).
+/// The clients that a node serves (docs/guides/writing-a-peer.md).
 struct serving_options {
     /// Maximum number of clients (client.hpp) that a node serves at a time; may be 0. Further clients are refused.
     std::size_t clients_max = 4096;
@@ -245,7 +246,7 @@ struct serving_options {
     std::size_t client_bytes_max = 32UL * 1024 * 1024;
 };
 
-/// Presence (docs/guides/presence.md).
+/// Presence (docs/guides/messages.md).
 struct presence_options {
     /// Entries are hidden once their owner has been silent for this long: 100 ms to 1 h, and the same on all
     /// nodes. Outages of less than three fifths of this time hide nothing.
@@ -259,7 +260,7 @@ struct presence_options {
     void validate() const;
 };
 
-/// Publish and subscribe (docs/guides/pubsub.md).
+/// Publish and subscribe (docs/guides/messages.md).
 struct pubsub_options {
     /// Further messages for a node are dropped while this many bytes wait to be sent to it. At least 64 KiB.
     std::size_t backlog_bytes_max = 32UL * 1024 * 1024;
@@ -395,7 +396,7 @@ struct node_options {
     /// writes of all members until it is upgraded or forgotten (docs/internals/life-cycle.md, "Newcomers").
     bool admits_restrictive_nodes = false;
     /// Calls node_admin::finalize_upgrade() as soon as all members run the new release, which leaves no time for a
-    /// rollback.
+    /// rollback. Also set `peers` or `members`, or a node that starts without data finalizes alone.
     bool finalizes_upgrades = false;
     /// The number of shards for the fields of agents, for each replication factor: 1 to 4096. It must be equal on all
     /// nodes, and cannot change later.
