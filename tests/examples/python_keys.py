@@ -138,7 +138,17 @@ def large_collections_have_equal_hashes(cluster, peer, redis):
     redis("DEL", "members", "fields", "counts")
 
 
+def a_member_without_frame_authentication_is_usable(program):
+    with Cluster(program) as cluster:
+        peers = cluster.mesh(["auto"] * 2, options=["--frame-authentication", "off"])
+        with peers[0].client() as redis:
+            redis("SET", "plain", "x" * 40_000)
+            with connect(cluster, peers[0]) as client:
+                expect_same_keys(client, redis)
+
+
 def run(given, random):
+    a_member_without_frame_authentication_is_usable(given.program)
     with Cluster(given.program) as cluster:
         peers = cluster.mesh(["auto"] * 2)
         with peers[0].client() as redis:

@@ -22,6 +22,7 @@ WIRE_VERSION = 20
 CLIENT_NODE = 2**64 - 2
 FRAME_BYTES_MAX = 1024 * 1024  # until the member has announced its limit
 RECORD_BYTES_MAX = 16 * 1024
+OFFERS_RECORDS = 1  # a bit of the features in a hello
 TIMEOUT_SECONDS = 10
 LASTING_BYE_CODES = {1, 2, 3, 4, 13}  # a violation of the protocol, or another version, cluster, secret or security
 
@@ -101,18 +102,24 @@ class Link:
 
     def _shake_hands(self, cluster, secret, type_ids):
         our_hello = self.send("Hello", wireMin=WIRE_VERSION, wireMax=WIRE_VERSION, cluster=cluster, node=CLIENT_NODE,
-                              incarnation=1 + secrets.randbits(48), nonce=secrets.token_bytes(32), features=1)
-        transcript = sha256(sha256(our_hello) + sha256(self._expect("Hello")))
+                              incarnation=1 + secrets.randbits(48), nonce=secrets.token_bytes(32),
+                              features=OFFERS_RECORDS)
+        their_hello = self._expect("Hello")
+        transcript = sha256(sha256(our_hello) + sha256(their_hello))
+        # The proofs cover both hellos, so an attacker who clears this bit makes the handshake fail.
+        uses_records = decode("Hello", their_hello).features & OFFERS_RECORDS
 
         def mac(label):
             return hmac.digest(secret, label + b"\0" + transcript, "sha256")
 
         self.send("Proof", mac=mac(b"phoenix dialer"))
-        self.outgoing = Gmac(mac(b"phoenix dialer records"))
+        if uses_records:
+            self.outgoing = Gmac(mac(b"phoenix dialer records"))
         proof = decode("Proof", self._expect("Proof"))
         if not hmac.compare_digest(bytes(proof.mac), mac(b"phoenix acceptor")):
             raise Refused("wrong proof: compare the secrets")
-        self.incoming = Gmac(mac(b"phoenix acceptor records"))
+        if uses_records:
+            self.incoming = Gmac(mac(b"phoenix acceptor records"))
 
         limits = schema.LimitsT()
         limits.frameBytesMax = FRAME_BYTES_MAX
