@@ -58,7 +58,8 @@ recovery::recovery(net::loop& owner, clock_exchange& clocks, std::string directo
             report_damage(&copies_.at(0),
                           damage_mark(directory_) + " says that no peer has replaced the damaged part yet");
         }
-        // The mark does not name the copies, but one without peers would not have started with damage.
+        // The mark does not name the copies. One without peers would not have started with damage, unless the manifest
+        // was lost, and then its keyspace has a mark of its own.
         for (auto& [number, copy] : copies_) {
             copy.found.is_damaged = copy.has_peers;
         }
@@ -72,7 +73,8 @@ recovery::recovery(net::loop& owner, clock_exchange& clocks, std::string directo
     }
     for (auto& [id, shard] : found_.shards) {
         if (id.is_placed() && found_.marked_spaces.contains(id.keyspace)) {
-            shard.is_damaged = copies_.at(shard.copy).has_peers;
+            // This holds even without peers: an earlier process may not have known that the factor is 1.
+            shard.is_damaged = true;
         }
     }
     if (!found_.damage.empty()) {
@@ -305,6 +307,15 @@ void recovery::restore_members(restored_copy& copy, const codec::members& page) 
 
 [[gnu::cold]] net::task<> recovery::mark_damage() {
     const net::file mark = co_await net::file::open(damage_mark(directory_), write_or_create);
+    // The factors were lost with the manifest. Once a later one has them again, the mark above no longer covers the
+    // keyspaces with factor 1.
+    for (const auto& each : found_.shards) {
+        const shard_id& id = each.first;
+        if (stored_.is_lost && id.is_placed() && found_.marked_spaces.insert(id.keyspace).second) {
+            const std::string path = keyspace_damage_mark(directory_, id.keyspace);
+            const net::file own = co_await net::file::open(path, write_or_create);
+        }
+    }
     co_await net::sync_directory(directory_);
 }
 

@@ -71,7 +71,8 @@ void shard_log::add_keyspace(std::uint64_t id, logged_keyspace space) {
             throw_error(
                 errc::unreadable_data,
                 fmt::format("opening keyspace '{}': {}/manifest was lost, so shards with factor 1 may be "
-                            "missing. Restore a backup, or restart this node to continue without them",
+                            "missing. Restore a backup, or repair the directory (repair_directory, or "
+                            "phoenix-admin) to continue without the damaged part",
                             space.name, directory_));
         }
         expect_layout(id, space);

@@ -548,6 +548,73 @@ BOOST_AUTO_TEST_CASE(a_last_copy_does_not_vanish_with_the_manifest_and_the_journ
     }
 }
 
+BOOST_AUTO_TEST_CASE(restarts_do_not_accept_the_damage_of_a_last_copy_whose_manifest_was_lost) {
+    const keyspace_options lone{.name = "lone", .shards = 8, .factor = 1};
+    const call_options durably(consistency_level::majority.durable(), 2s);
+    const call_options briefly(consistency_level::local, 300ms);
+    constexpr int keys = 60;
+    for (const char* const lost : {"/data/segment-", "/data/shard-"}) {
+        for (const auto& [is_alone, opens_early] :
+             {std::pair(false, false), {false, true}, {true, false}, {true, true}}) {
+            BOOST_TEST_INFO_SCOPE("without " << lost << "; alone: " << is_alone
+                                             << "; early: " << opens_early);
+            damage_lab lab(1, 3);
+            std::map<node_id, keyspace*> spaces;
+            std::optional<keyspace_operation<text_set, std::string>> add;
+            const auto open = [&](node& running) {
+                keyspace& space = running.open_keyspace(lone);
+                spaces[running.self().node] = &space;
+                add = space.define<text_set, std::string>(
+                    "add", [](auto set, const std::string& text) { set.add(text); });
+            };
+            for (test_node& each : lab.nodes()) {
+                each.on_start = open;
+            }
+            lab.settle();
+            for (int key = 0; key < keys; ++key) {
+                const std::string text(2000, 'x');
+                lab.await(1, spaces[1]->update(*add, std::to_string(key), text, durably)).throw_if_failed();
+            }
+            lab.stop(2);
+            lab.delete_files(2, "/data/manifest");
+            lab.delete_files(2, lost);
+            // Without its peers, the node cannot repair its ordinary objects before it is restarted.
+            if (is_alone) {
+                lab.stop(1);
+                lab.stop(3);
+            }
+            lab[2].on_start = nullptr;
+            lab.start(2);
+            lab.world.run_for(5s);
+            BOOST_CHECK_THROW(open(*lab.at(2)), std::system_error);
+            lab.stop(2);
+            if (is_alone) {
+                lab.start(1);
+                lab.start(3);
+            }
+            if (opens_early) {
+                lab[2].on_start = open;
+            }
+            // The first restart tells the new manifest that the keyspace has factor 1.
+            for (int restart = 0; restart < 2; ++restart) {
+                lab.start(2);
+                if (!opens_early) {
+                    open(*lab.at(2));
+                }
+                lab.world.run_for(20s);
+                int vanished = 0;
+                for (int key = 0; key < keys; ++key) {
+                    const auto found = lab.await(1, spaces[1]->read<text_set>(std::to_string(key), briefly));
+                    vanished += found && found.value.empty() ? 1 : 0;
+                }
+                BOOST_TEST(vanished == 0, vanished << " keys have vanished after restart " << restart);
+                lab.stop(2);
+            }
+            lab.shut_down();
+        }
+    }
+}
+
 BOOST_AUTO_TEST_CASE(damage_heals_in_a_cluster_that_has_no_objects) {
     damage_lab lab(1, 3);
     for (test_node& each : lab.nodes()) {
