@@ -19,6 +19,7 @@ namespace phoenix::replication {
 namespace {
 
 constexpr std::string_view type_format_prefix = "type ";
+constexpr std::string_view group_format_prefix = "group ";
 constexpr std::size_t undeclared_formats_max = 4096;
 
 /// Precondition: the shapes are compatible.
@@ -85,6 +86,10 @@ std::uint64_t format_mark::hashes(const std::string& name, const std::string& sh
 
 std::string format_catalog::name_of_type(std::string_view type) {
     return std::string(type_format_prefix).append(type);
+}
+
+std::string format_catalog::name_of_group(std::string_view group) {
+    return std::string(group_format_prefix).append(group);
 }
 
 // --- Changes.
@@ -264,6 +269,16 @@ std::vector<codec::data_format> format_catalog::rows() const {
         all.push_back(row);
     }
     return all;
+}
+
+std::vector<std::string> format_catalog::undeclared_groups() const {
+    std::vector<std::string> groups;
+    for (const auto& [name, row] : undeclared_) {
+        if (name.starts_with(group_format_prefix)) {
+            groups.push_back(name.substr(group_format_prefix.size()));
+        }
+    }
+    return groups;
 }
 
 std::vector<codec::data_format> format_catalog::offers() const {

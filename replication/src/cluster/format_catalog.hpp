@@ -55,6 +55,9 @@ public:
     /// Returns the name of an object type in the catalog.
     [[nodiscard]] static std::string name_of_type(std::string_view type);
 
+    /// Returns the name of a Raft group in the catalog.
+    [[nodiscard]] static std::string name_of_group(std::string_view group);
+
     /// Sets the function that is called after each change.
     void on_change(std::function<void()> changed) noexcept { changed_ = std::move(changed); }
 
@@ -90,6 +93,9 @@ public:
 
     /// Returns the rows for a disk. They include names that only earlier releases have declared.
     [[nodiscard]] std::vector<codec::data_format> rows() const;
+
+    /// Returns the Raft groups that peers have declared since this node has started, and that it has not.
+    [[nodiscard]] std::vector<std::string> undeclared_groups() const;
 
     /// Returns each declared version with its stage, for a handshake.
     [[nodiscard]] std::vector<codec::data_format> offers() const;

@@ -424,6 +424,17 @@ public:
         co_return std::move(reports_);
     }
 
+    /// See list_open_data().
+    [[nodiscard]] net::task<health_reports> list(std::vector<node_id> peers) {
+        std::vector<net::task<>> visits;
+        visits.reserve(peers.size());
+        for (const node_id peer : peers) {
+            visits.push_back(complete(peer, {}, {.has_more = true}));
+        }
+        co_await net::when_all(std::move(visits));
+        co_return std::move(reports_);
+    }
+
 private:
     /// The peers are asked at the same time, so that a frozen one does not use up the time of the others.
     [[nodiscard]] net::task<> visit(node_id target, health_query query) {
@@ -504,6 +515,12 @@ private:
     co_return judge_or_admit(asked, reports);
 }
 
+[[nodiscard]] net::task<health_reports> survey_open_data(node& asking, std::vector<node_id> peers,
+                                                         net::nanoseconds timeout) {
+    health_survey survey(asking, timeout);
+    co_return co_await survey.list(std::move(peers));
+}
+
 [[nodiscard]] net::task<result<>> claim_and_judge(node& asked, net::nanoseconds timeout) {
     // The claim is visible before any other node is asked. So of two nodes that ask at once, at least one sees the other.
     // No id wins a tie, since the loser may have read the winner's report before that had the claim.
@@ -545,6 +562,11 @@ std::shared_ptr<void> serve_health(node_impl& core, service_host& services) {
 } // namespace detail
 
 // These are no coroutines, since g++ 12 warns if the frame of a public one holds a type of an anonymous namespace.
+
+net::task<detail::health_reports> detail::list_open_data(node& asking, std::vector<node_id> peers,
+                                                         net::nanoseconds timeout) {
+    return survey_open_data(asking, std::move(peers), timeout);
+}
 
 net::task<cluster_health> check_health(node& asked, net::nanoseconds timeout) {
     return detail::survey_and_judge(asked, timeout);

@@ -775,6 +775,44 @@ BOOST_AUTO_TEST_CASE(a_group_that_does_not_exist_is_no_omission) {
     BOOST_TEST((saved.omitted.empty() && saved.groups.empty()));
 }
 
+BOOST_AUTO_TEST_CASE(keyspaces_and_groups_that_only_other_members_have_opened_are_omissions) {
+    backup_lab lab;
+    for (test_node& each : lab.nodes()) {
+        each.options.bootstrap_expect = 0;
+    }
+    lab.start();
+    raft::kv locks = lab.at(2)->open_kv("locks");
+    static_cast<void>(lab.at(2)->open_kv("never_created"));
+    BOOST_TEST(lab.save().omitted.empty());
+
+    raft::group created = locks.group();
+    lab.await(2, created.bootstrap());
+    lab.await(2, locks.put("door", "ann")).throw_if_failed();
+    const std::string group = "group locks, which is open on node 2, but not on this one";
+    BOOST_TEST(has_all(failure_text([&] { static_cast<void>(lab.save()); }), {group}));
+
+    static_cast<void>(lab.at(3)->open_keyspace({.name = "orders"}));
+    const std::string space = "keyspace orders, which is open on node 3, but not on this one";
+    BOOST_TEST(has_all(failure_text([&] { static_cast<void>(lab.save()); }), {group, space}));
+    BOOST_TEST(lab.save({.allows_partial = true}).omitted == (std::vector{group, space}));
+
+    // A program gives data up by no longer opening it, although it stays on the disks.
+    lab.restart(lab[2]);
+    lab.restart(lab[3]);
+    lab.world.run_for(20s);
+    BOOST_TEST(lab.save().omitted.empty());
+}
+
+BOOST_AUTO_TEST_CASE(a_group_that_only_an_absent_member_has_opened_is_an_omission) {
+    backup_lab lab;
+    lab.start();
+    static_cast<void>(lab.at(3)->open_kv("locks"));
+    lab.world.run_for(1s);
+    lab.lose(3);
+    BOOST_TEST(has_all(failure_text([&] { static_cast<void>(lab.save()); }),
+                       {"group locks, if one of these absent members has it: 3"}));
+}
+
 BOOST_AUTO_TEST_CASE(a_group_that_was_lost_to_damage_is_an_omission) {
     backup_lab lab({.nodes = 1, .factor = 1});
     lab.start();

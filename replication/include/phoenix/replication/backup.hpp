@@ -46,8 +46,9 @@ struct backup_options {
 /// Call it on the loop's thread, while the node runs. A node writes one backup at a time; further calls wait.
 ///
 /// Throws errc::unavailable if the node is loading, or if the backup would be incomplete: it needs a majority of the
-/// members, of each shard and of each group. The error names the shards and the missing nodes. Also throws the errors
-/// of net::file. A call that fails or is cancelled leaves `path` as it was.
+/// members, of each shard and of each group, and `source` must have opened each keyspace and group that another member
+/// has open. The error names the missing data and nodes. Also throws the errors of net::file. A call that fails or is
+/// cancelled leaves `path` as it was.
 [[nodiscard]] net::task<backup_summary> write_backup(node& source, std::string path,
                                                      backup_options options = {});
 

@@ -12,6 +12,7 @@
 #include "node/backup/backup_catalog.hpp"
 #include "node/backup/backup_file.hpp"
 #include "node/backup/shard_export.hpp"
+#include "node/health_exchange.hpp"
 #include "node/node_impl.hpp"
 #include "node/service_host.hpp"
 #include "storage/file_io.hpp"
@@ -80,6 +81,10 @@ private:
     /// Fetches the ordinary objects of all members that answer. Returns the reason why they may lack a write that a
     /// majority has confirmed; empty if they cannot.
     [[nodiscard]] net::task<std::string> hear_members();
+    /// Omits the keyspaces and groups that other members have open, and that are not among the given ones. Data that no
+    /// member has open is not missed, since that is how a program gives it up.
+    [[nodiscard]] net::task<> omit_unopened(std::vector<std::string> spaces, std::vector<std::string> groups);
+    [[nodiscard]] std::string describe_absent_group(const std::string& name) const;
     [[nodiscard]] detail::backup_formats describe_formats() const;
     [[nodiscard]] net::task<> save_ordinary_objects();
     [[nodiscard]] net::task<> save_keyspace(std::string name, keyspace_survey survey);
@@ -92,6 +97,7 @@ private:
     detail::node_impl& core_;
     const backup_options options_;
     detail::backup_writer out_;
+    std::vector<node_id> present_members_;
     std::vector<node_id> absent_members_;
     std::vector<std::string> omitted_;
 };
@@ -128,12 +134,13 @@ net::task<backup_summary> backup_run::save_cluster() {
     if (!gap.empty()) {
         omit("recent writes, since " + gap);
     }
+    const std::vector<std::string> groups = services_.groups().group_names();
+    co_await omit_unopened(spaces, groups);
 
     co_await save_ordinary_objects();
     for (std::size_t index = 0; index < spaces.size(); ++index) {
         co_await save_keyspace(spaces[index], surveys[index]);
     }
-    const std::vector<std::string> groups = services_.groups().group_names();
     for (const std::string& name : groups) {
         if (!core_.backups().skipped_groups.contains(name)) {
             co_await save_group(name);
@@ -166,6 +173,7 @@ net::task<std::string> backup_run::hear_members() {
     if (!members.knows_members) {
         throw_error(errc::unavailable, "expected a node that knows the members of its cluster");
     }
+    present_members_ = members.nodes;
     absent_members_ = members.missing;
     if (!consistency_level::majority.is_met_by(members)) {
         co_return fmt::format("only {} of {} members have answered; missing nodes: {}", members.nodes.size(),
@@ -178,6 +186,57 @@ net::task<std::string> backup_run::hear_members() {
         : fmt::format("the members that have answered and kept their data are no majority, if removed nodes "
                       "count: start {}, or remove it for good",
                       describe_nodes(silent));
+}
+
+net::task<> backup_run::omit_unopened(std::vector<std::string> spaces, std::vector<std::string> groups) {
+    std::vector<node_id> peers = present_members_;
+    std::erase(peers, source_.self().node);
+    const detail::health_reports reports = co_await detail::list_open_data(source_, peers, backup_timeout);
+    groups.insert(groups.end(), core_.backups().skipped_groups.begin(), core_.backups().skipped_groups.end());
+    // Adds the name, so that each is reported once.
+    const auto is_new = [](std::vector<std::string>& known, const std::string& name) {
+        if (std::ranges::find(known, name) != known.end()) {
+            return false;
+        }
+        known.push_back(name);
+        return true;
+    };
+    std::vector<std::string> missing;
+    for (const node_id peer : peers) {
+        const auto report = reports.find(peer);
+        if (report == reports.end()) {
+            missing.push_back(fmt::format(
+                "any keyspace or group that only node {} has open, since it has not listed them", peer));
+            continue;
+        }
+        for (const detail::group_report& each : report->second.groups) {
+            const bool may_exist = !each.voters.empty() || each.may_hide_data;
+            if (may_exist && is_new(groups, each.name)) {
+                missing.push_back(
+                    fmt::format("group {}, which is open on node {}, but not on this one", each.name, peer));
+            }
+        }
+        for (const detail::keyspace_report& each : report->second.keyspaces) {
+            if (is_new(spaces, each.name)) {
+                missing.push_back(fmt::format("keyspace {}, which is open on node {}, but not on this one",
+                                              each.name, peer));
+            }
+        }
+    }
+    for (const std::string& name : core_.formats().undeclared_groups()) {
+        if (!absent_members_.empty() && is_new(groups, name)) {
+            missing.push_back(describe_absent_group(name));
+        }
+    }
+    if (!missing.empty() && !options_.allows_partial) {
+        omit(fmt::to_string(fmt::join(missing, "; ")));
+    }
+    omitted_.insert(omitted_.end(), missing.begin(), missing.end());
+}
+
+std::string backup_run::describe_absent_group(const std::string& name) const {
+    return fmt::format("group {}, if one of these absent members has it: {}", name,
+                       fmt::join(absent_members_, ", "));
 }
 
 net::task<> backup_run::save_ordinary_objects() {
@@ -246,8 +305,7 @@ net::task<> backup_run::save_group(std::string name) {
         if (taken.holder != 0) {
             omit(fmt::format("group {}, which lacks this node: use node {}", name, taken.holder));
         } else if (!absent_members_.empty()) {
-            omit(fmt::format("group {}, if one of these absent members has it: {}", name,
-                             fmt::join(absent_members_, ", ")));
+            omit(describe_absent_group(name));
         }
         co_return;
     }

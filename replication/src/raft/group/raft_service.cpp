@@ -202,8 +202,9 @@ format_declaration raft_service::format_of(const std::string& name, state_machin
     const std::unique_ptr<snapshot_parts> parts = oldest == latest ? machine.stream_parts() : nullptr;
     const std::string shape = parts != nullptr ? parts->shape() : "";
     const std::string opaque = "?state";
-    format_declaration format{
-        .name = "group " + name, .version = latest, .shape = shape.empty() ? opaque : shape};
+    format_declaration format{.name = format_catalog::name_of_group(name),
+                              .version = latest,
+                              .shape = shape.empty() ? opaque : shape};
     if (oldest < latest) {
         format.previous_shape = opaque;
         format.convert = [this, id = crdt::bytes_hash(name)] {
