@@ -147,13 +147,14 @@ private:
         const auto change = [&](auto all) {
             all.remove(name);
         };
+        // Unlike update(), shrink() works while the memory is full.
         // The peak goes first: if that is rejected, nothing has changed.
-        const result<> forgotten = co_await peaks_.update(change, timeout_);
+        const result<> forgotten = co_await peaks_.shrink(change, timeout_);
         if (!forgotten) {
             co_return forgotten;
         }
         const call_options on_most_disks(consistency_level::majority.durable(), timeout_);
-        co_return co_await backends_.update(change, on_most_disks);
+        co_return co_await backends_.shrink(change, on_most_disks);
     }
 
     /// Waits for no other node, since reports are frequent, and the loss of one does little harm.

@@ -182,27 +182,13 @@ public:
     /// this within node::batch(). Takes no token: see node::reach() and node::token().
     template <class Change>
     [[nodiscard]] net::task<result<acknowledgements>> update(Change&& change, const call_options& options) {
-        static_assert(
-            std::is_lvalue_reference_v<Change> || std::is_trivially_destructible_v<Change>,
-            "g++ 12.2 destroys a lambda's captures twice if the lambda is in the same expression as "
-            "co_await: capture by reference, or give the lambda a name first");
-        detail::expect_no_token(options, "updating an object");
-        // The write cannot wait for the directory, since `change` may refer to variables that end with this call.
-        try {
-            if (!store_->can_change(*type_, key_)) {
-                store_->check_change(*type_, key_);
-            }
-            store_->check_memory();
-            check_time();
-        } catch (const std::system_error& e) {
-            return reject(e.code(), e.what());
-        }
-        if (has_delta()) {
-            // An earlier delta would hide whether this write has one of its own.
-            detail::close_batch(owner_);
-        }
-        shrink(std::forward<Change>(change));
-        return detail::acknowledge_writes(owner_, type_->id(), has_delta(), options);
+        return write(std::forward<Change>(change), options, /*may_add_data=*/true);
+    }
+
+    /// Like update() with a level, for a change that only removes data. Never rejects with errc::memory_full.
+    template <class Change>
+    [[nodiscard]] net::task<result<acknowledgements>> shrink(Change&& change, const call_options& options) {
+        return write(std::forward<Change>(change), options, /*may_add_data=*/false);
     }
 
     /// Waits until this node holds `amount` rights of a crdt::bounded_counter, and asks the linked nodes for those that
@@ -282,6 +268,35 @@ public:
     }
 
 private:
+    /// Implements update() and shrink() with a level.
+    template <class Change>
+    [[nodiscard]] net::task<result<acknowledgements>> write(Change&& change, const call_options& options,
+                                                            bool may_add_data) {
+        static_assert(
+            std::is_lvalue_reference_v<Change> || std::is_trivially_destructible_v<Change>,
+            "g++ 12.2 destroys a lambda's captures twice if the lambda is in the same expression as "
+            "co_await: capture by reference, or give the lambda a name first");
+        detail::expect_no_token(options, "updating an object");
+        // The write cannot wait for the directory, since `change` may refer to variables that end with this call.
+        try {
+            if (!store_->can_change(*type_, key_)) {
+                store_->check_change(*type_, key_);
+            }
+            if (may_add_data) {
+                store_->check_memory();
+            }
+            check_time();
+        } catch (const std::system_error& e) {
+            return reject(e.code(), e.what());
+        }
+        if (has_delta()) {
+            // An earlier delta would hide whether this write has one of its own.
+            detail::close_batch(owner_);
+        }
+        shrink(std::forward<Change>(change));
+        return detail::acknowledge_writes(owner_, type_->id(), has_delta(), options);
+    }
+
     [[nodiscard]] static net::task<result<acknowledgements>> reject(std::error_code error,
                                                                     std::string reason) {
         co_return result<>::rejected(error, std::move(reason));

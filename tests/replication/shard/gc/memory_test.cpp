@@ -161,6 +161,23 @@ BOOST_FIXTURE_TEST_CASE(a_full_set_can_shrink_and_a_batch_is_not_cut_short, limi
     BOOST_TEST(put("d", 0));
 }
 
+BOOST_FIXTURE_TEST_CASE(a_full_node_can_shrink_an_object_and_wait_for_a_level, limited_node) {
+    const test_node& other = add();
+    settle();
+    for (std::size_t count = 0; count < 100 && put("all", count); ++count) {
+        world.run_for(10ms);
+    }
+    settle();
+    object<names> all = peer->open<names>("all");
+    const auto remove_first = [](auto set) {
+        set.remove(text_number(0));
+    };
+    BOOST_TEST((await(peer, all.update(remove_first, consistency_level::all)).error == errc::memory_full));
+    BOOST_TEST(other->open<names>("all")->contains(text_number(0)));
+    BOOST_TEST(to_string(await(peer, all.shrink(remove_first, consistency_level::all))) == "ok");
+    BOOST_TEST(!other->open<names>("all")->contains(text_number(0)));
+}
+
 BOOST_FIXTURE_TEST_CASE(the_limit_can_change_while_the_node_runs, limited_node) {
     constexpr std::size_t count = 100;
     peer->admin().set_memory_max(0);
