@@ -137,6 +137,9 @@ net::endpoint listen_addresses::parse(std::string_view address) {
     expect(members.empty() || std::ranges::find(members, id) != members.end(), "members",
            "empty, or to contain this node's id");
     expect(std::ranges::find(members, node_id()) == members.end(), "members", "ids above 0");
+    // After a start without data, such a node would take itself for the whole cluster, and finalize alone.
+    expect(!finalizes_upgrades || !peers.empty() || !members.empty(), "finalizes_upgrades",
+           "false, unless `peers` or `members` names the nodes of the cluster");
     // A lenient node would restore the backup alone, and then revive removed data in its running cluster.
     expect(restore_from.empty() || !life.starts_leniently, "restore_from", "empty for a lenient start");
     detail::validate_memory_max(memory_max);

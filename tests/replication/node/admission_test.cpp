@@ -195,11 +195,37 @@ BOOST_FIXTURE_TEST_CASE(a_write_that_a_cast_would_drop_is_refused_until_the_upgr
     BOOST_TEST(one->open<crdt::grow_counter>("hits")->value() == 1U);
     one.types = two.types;
     one.options.finalizes_upgrades = true;
+    one.options.peers = {two.address()};
     power_cycle(one);
     add_to_tally(two);
     BOOST_TEST(is_durable(two));
     BOOST_TEST(is_replicated(two));
     BOOST_TEST(one->open<tally>("hits")->largest() == 4U);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_node_that_is_only_dialled_cannot_finalize_alone_after_an_empty_start,
+                        admission_lab) {
+    test_node& one = add_node(1);
+    test_node& two = add_node(2, {1});
+    one.types = two.types = {};
+    add_first_tally(one.types);
+    add_first_tally(two.types);
+    let_nodes_meet();
+    one.types = {};
+    add_second_tally(one.types);
+    one.options.finalizes_upgrades = true;
+    partition({1});
+    power_cycle(one);
+    BOOST_TEST(!one.has_said("is finalized"));
+    BOOST_TEST(one.machine().failure().find("expected finalizes_upgrades") != std::string::npos,
+               one.machine().failure());
+
+    one.options.members = {1, 2};
+    power_cycle(one);
+    heal();
+    let_nodes_meet();
+    BOOST_TEST(one.is_linked(2));
+    BOOST_TEST(!one->status().upgrades.at(0).is_finalized);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -395,7 +395,7 @@ struct node_options {
     /// writes of all members until it is upgraded or forgotten (docs/internals/life-cycle.md, "Newcomers").
     bool admits_restrictive_nodes = false;
     /// Calls node_admin::finalize_upgrade() as soon as all members run the new release, which leaves no time for a
-    /// rollback.
+    /// rollback. Requires `peers` or `members`; a single node lists its own id in `members`.
     bool finalizes_upgrades = false;
     /// The number of shards for the fields of agents, for each replication factor: 1 to 4096. It must be equal on all
     /// nodes, and cannot change later.
