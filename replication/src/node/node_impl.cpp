@@ -713,8 +713,16 @@ void node_impl::set_leaving(leaving_step step) {
 
 std::string node_impl::leaving_obstacle() const {
     const std::string unclaimed = placed_.find_unclaimed();
-    return unclaimed.empty() ? protocols_.leaving_obstacle()
-                             : unclaimed + " cannot move until this node opens the keyspace";
+    if (unclaimed.empty()) {
+        return protocols_.leaving_obstacle();
+    }
+    // A program cannot open the keyspaces of agents by itself.
+    const bool has_fields = unclaimed.find("'phoenix.fields/") != std::string::npos;
+    return unclaimed + " cannot move until this node opens the keyspace" +
+           (has_fields
+                ? ". Its name ends with the factor of the agents' fields in it: declare a field with that "
+                  "factor again on all nodes, even an unused one"
+                : "");
 }
 
 // --- Status and administration.

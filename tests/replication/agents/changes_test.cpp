@@ -189,6 +189,38 @@ BOOST_AUTO_TEST_CASE(consensus_fields_survive_if_all_voters_leave_and_stop) {
     BOOST_TEST(lab.value_of(6, lab[6].limit.read()) == 9);
 }
 
+struct with_factor_two {
+    field<int> limit;
+    field<int> retired{policy::crdt.with_factor(2)};
+};
+
+struct with_unused_factor {
+    field<int> limit;
+    field<int> unused{policy::crdt.with_factor(2)};
+};
+
+BOOST_AUTO_TEST_CASE(a_release_that_drops_a_factor_is_told_how_to_let_a_node_leave) {
+    state_lab<with_factor_two> lab;
+    for (auto& each : lab.nodes()) {
+        each.options.members = {};
+        each.options.raft_members.emplace();
+    }
+    lab.propagate();
+    BOOST_TEST_REQUIRE(lab.await(1, lab.node(1).admin().members()->bootstrap()).is_ok());
+    lab.propagate();
+    for (int agent = 0; agent < 8; ++agent) {
+        auto& worker = lab.open<with_factor_two>(1, std::to_string(agent));
+        lab.apply(1, worker.retired.set(5, consistency_level::all.durable()));
+    }
+    replace_release<without_counter>(lab);
+    lab.world.run_for(10s);
+    BOOST_TEST(says(lab.text_of(3, lab.node(3).admin().members()->leave()),
+                    {"phoenix.fields/2", "declare a field with that factor"}));
+    replace_release<with_unused_factor>(lab);
+    lab.world.run_for(10s);
+    lab.apply(3, lab.node(3).admin().members()->leave());
+}
+
 BOOST_AUTO_TEST_CASE(a_node_stays_while_the_fields_need_its_vote) {
     listed_lab lab(5);
     lab.world.kill(lab.machine(3));
