@@ -281,7 +281,9 @@ public:
     struct page {
         /// In the order of the log.
         std::vector<Entry> entries = {};
-        /// True if entries were trimmed, were removed or have expired before the cursor saw them.
+        /// True if entries were trimmed, were removed or have expired before the cursor saw them. False does not prove
+        /// that the reader has missed nothing: to bound the state, collection drops all traces of a log that is empty,
+        /// and those of a node's earlier processes. If no entry may be lost, trim only by the reader's cursor.
         bool has_gap = false;
         /// The cursor of the next call.
         log_cursor next = {};
