@@ -33,7 +33,7 @@ hosted_group::hosted_group(service_context& context, std::string name, state_mac
 // --- Starting and stopping.
 
 void hosted_group::start(group_host& host, saved_state before) {
-    PHOENIX_ASSERT(!is_running(), "a member runs under one host at a time");
+    PHOENIX_ASSERT(!is_running() || host_ == &host, "a member runs under one host at a time");
     host_ = &host;
     started_at_ = context_.loop.now();
     state_.reset();

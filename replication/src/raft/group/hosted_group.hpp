@@ -84,8 +84,8 @@ public:
 
     // --- Starting and stopping.
 
-    /// Starts taking part in the group. May be called again after stop(). If there is a snapshot, the host must
-    /// restore it next. The entries that an earlier process has recorded as committed are applied without a leader.
+    /// Starts taking part in the group. May be called again, after stop() or by the same host. If there is a snapshot,
+    /// the host must restore it next. Entries that an earlier process has recorded as committed need no leader.
     void start(group_host& host, saved_state before);
 
     /// Stops taking part, and ends all requests with this reason.
