@@ -244,6 +244,12 @@ bool raft_cluster::has_healed(const link_traffic& before) const {
            });
 }
 
+bool raft_cluster::has_relayed_links() const {
+    return std::ranges::any_of(cluster_, [](const host& each) {
+        return each.core() != nullptr && each->status(replication::status_scope::brief).sessions.relaying > 0;
+    });
+}
+
 net::nanoseconds raft_cluster::election_timeout() const {
     net::nanoseconds longest = shape_.service.group.election_timeout;
     for (const raft_safety::member each : running()) {

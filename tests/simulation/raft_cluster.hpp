@@ -82,6 +82,7 @@ public:
     /// True if all processes run, and each link has delivered data since `before`. The links are checked because a
     /// connection can stay silent for seconds after a fault, until TCP retransmits or the connection is replaced.
     [[nodiscard]] bool has_healed(const link_traffic& before) const;
+    [[nodiscard]] bool has_relayed_links() const;
 
     /// The longest election timeout that is in force at any node.
     [[nodiscard]] net::nanoseconds election_timeout() const;

@@ -124,6 +124,13 @@ constexpr std::array theme_texts{"", ", changing members", ", losing disks", ", 
     if (!nodes.run_until(is_decided, 60s) || !nodes.has_leader()) {
         return "no leader within three election timeouts after all links worked again";
     }
+    // A relayed link has twice the round trip, and one that has flapped may stay relayed for a minute.
+    for (const net::nanoseconds end = nodes.world().elapsed() + 70s; nodes.has_relayed_links();
+         nodes.run_for(100ms)) {
+        if (nodes.world().elapsed() > end) {
+            return "a link is still relayed more than a minute after all faults had ended";
+        }
+    }
     const net::nanoseconds usual = shape.service.group.election_timeout + 5 * round_trip;
     if (!nodes.run_until([&] { return nodes.election_timeout() <= usual; }, 5s)) {
         return "the election timeouts are still long 5 s after the election";

@@ -208,7 +208,7 @@ private:
         bool loses_disk = shape_.loses_one_disk || shape_.has_damaging_disk;
         while (world_.elapsed() < tiers_faulty_time && witness_.violation().empty()) {
             world_.run_for(std::chrono::milliseconds(random_.between(100, 1'000)));
-            if (loses_disk && random_.below(4) == 0 && has_all_voters()) {
+            if (loses_disk && random_.below(4) == 0 && survives_lost_disk()) {
                 loses_disk = false;
                 const std::size_t index = random_.below(cluster_.size());
                 world_.lose_power(cluster_.nodes()[index].machine());
@@ -267,14 +267,18 @@ private:
 
     // --- Observations.
 
-    /// True if the Raft group survives the loss of any one disk.
-    [[nodiscard]] bool has_all_voters() const {
+    /// True if the Raft group and all shards survive the loss of any one disk.
+    [[nodiscard]] bool survives_lost_disk() const {
         return std::ranges::all_of(cluster_, [](const host& each) {
             if (!each.is_running()) {
                 return false;
             }
             const replication::raft::configuration members = each->agents().group().status().members;
-            return members.voters.size() == voters && !members.is_joint();
+            const auto has_loaded = [](const replication::keyspace_status& space) {
+                return space.has_started && space.loading == 0;
+            };
+            return members.voters.size() == voters && !members.is_joint() &&
+                   std::ranges::all_of(each->status().keyspaces, has_loaded);
         });
     }
 

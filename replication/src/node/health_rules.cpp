@@ -169,6 +169,11 @@ private:
             list, [&](node_id other) { return other == node || links.contains(std::minmax(node, other)); });
     }
 
+    /// Both ends of a detour dial their relay, so a member without an address is none.
+    [[nodiscard]] bool can_relay(node_id node) const {
+        return is_alive(node) && !known_.at(node).address.empty();
+    }
+
     /// True if one of the nodes has links to enough others. A leader needs links to its majority.
     [[nodiscard]] bool can_gather(std::size_t majority, const nodes& list) const {
         return std::ranges::any_of(
@@ -179,8 +184,10 @@ private:
     void weigh(const quorum& needed, const std::string& what) {
         const std::size_t spare = needed.fit.size() - std::min(needed.fit.size(), needed.majority());
         // One node with direct links to all others must survive, too.
-        const nodes hubs = keep_if(needed.fit, [&](node_id node) {
-            return neighbours(node, needed.fit, direct_links_) == needed.fit;
+        const nodes hubs = keep_if(ids_, [&](node_id node) {
+            const bool takes_part = std::ranges::count(needed.fit, node) > 0;
+            return (takes_part || can_relay(node)) &&
+                   neighbours(node, needed.fit, direct_links_) == needed.fit;
         });
         health_.tolerated_failures =
             std::min({health_.tolerated_failures, spare, std::max<std::size_t>(hubs.size(), 1) - 1});
@@ -387,11 +394,13 @@ private:
     /// Keeps the last node from stopping that has direct links to two members that have none to each other.
     void protect_relays() {
         const nodes alive = keep_if(ids_, [this](node_id node) { return is_alive(node); });
+        const nodes candidates = keep_if(alive, [this](node_id node) { return can_relay(node); });
         for_each_pair(alive, [&](node_id lower, node_id higher) {
             if (direct_links_.contains({lower, higher})) {
                 return;
             }
-            const nodes relays = neighbours(higher, neighbours(lower, alive, direct_links_), direct_links_);
+            const nodes relays =
+                neighbours(higher, neighbours(lower, candidates, direct_links_), direct_links_);
             for (const node_id node : relays) {
                 if (remaining(relays, node).empty()) {
                     forbid_stop(

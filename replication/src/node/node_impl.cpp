@@ -662,6 +662,18 @@ void node_impl::set_source(member_source& source) {
     mesh_.announce_feature(codec::feature::raft_member_list);
 }
 
+net::task<result<std::uint64_t>> node_impl::check_departure(std::shared_ptr<const departure_plan> plan,
+                                                            net::monotonic_time deadline) {
+    if (plan->node == self().node && mesh_.counters().relaying > 0) {
+        co_return result<>::rejected(
+            errc::unavailable,
+            "this node relays between members that have no direct link, and may be their only way: repair "
+            "the "
+            "links that the verdict names, or stop this node once may-stop agrees, and remove it");
+    }
+    co_return co_await departures_.check(std::move(plan), deadline);
+}
+
 void node_impl::adopt(const codec::raft_member_list& list) {
     has_read_list_.set();
     if (list.number != 0) {

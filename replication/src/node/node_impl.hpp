@@ -250,9 +250,7 @@ private:
     [[nodiscard]] result<> expect_no_ban() const override { return bans_.expect_no_ban(); }
 
     [[nodiscard]] net::task<result<std::uint64_t>> check_departure(std::shared_ptr<const departure_plan> plan,
-                                                                   net::monotonic_time deadline) override {
-        return departures_.check(std::move(plan), deadline);
-    }
+                                                                   net::monotonic_time deadline) override;
 
     void adopt(const codec::raft_member_list& list) override;
     void open_link(link_id link) override;

@@ -165,11 +165,16 @@ net::task<> router::keep_linked(member_ptr peer) {
             peer->tried.clear();
             const net::monotonic_time began = state_.loop.now();
             co_await state_.sessions.until_changed(peer->node);
+            peer->linked_at = state_.loop.now();
             if (state_.loop.now() - began >= options.ping_interval) {
                 pauses.reset();
             }
         }
         const session* const quiet = state_.sessions.find(peer->node);
+        if (quiet != nullptr) {
+            // A long pause could outlast each session on a path that stalls soon after the handshake.
+            pauses.reset();
+        }
         const net::nanoseconds grace = quiet != nullptr ? quiet->grace() : net::nanoseconds(0);
         co_await net::sleep_for(std::max(spaced(pauses.next()), grace));
         // In a storm, links are late because nodes are overloaded. Detours would add to that load.
@@ -182,12 +187,16 @@ net::task<> router::keep_linked(member_ptr peer) {
 }
 
 void router::probe(member& target) {
-    if (std::exchange(target.is_probing, true)) {
-        // No other relay has answered.
+    const bool was_unanswered = std::exchange(target.is_probing, true);
+    if (was_unanswered) {
         target.tried.clear();
     }
     const codec::frame frame = codec::encode(codec::route{
         .step = codec::route_step::probe, .origin = state_.who.self.node, .target = target.node});
+    // A member that stays away must not disable the hold-downs for good.
+    if (was_unanswered && state_.loop.now() - session_host::hold_down_max < target.linked_at) {
+        release_hold_downs(frame);
+    }
     auto next = members_.upper_bound(target.last_asked);
     for (std::size_t seen = 0, sent = 0; seen < members_.size() && sent < probes_max; ++seen, ++next) {
         next = next == members_.end() ? members_.begin() : next;
@@ -201,9 +210,22 @@ void router::probe(member& target) {
     }
 }
 
+void router::release_hold_downs(const codec::frame& probe) {
+    for (const auto& [node, each] : members_) {
+        if (session* const link = state_.sessions.find(node);
+            link != nullptr && link->relay() != 0 && link->routes()) {
+            host_.release_hold_down(node);
+            link->send(probe);
+        }
+    }
+}
+
 void router::received(const session& from, const codec::route& message) {
     const node_id self = state_.who.self.node;
     const node_id sender = from.peer().replica.node;
+    if (from.relay() != 0 && message.step == codec::route_step::probe) {
+        return host_.release_hold_down(sender);
+    }
     // The two nodes may not have the same list of members yet, so this is no violation.
     if (children_ == nullptr || neighbour(sender) != &from || message.origin == message.target) {
         return;

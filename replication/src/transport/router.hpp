@@ -15,7 +15,8 @@
 //     | == connect ========> | <========= connect == |      relay.hpp; the origin acts as the dialer
 //
 // The probe goes all the way, because the relay may not know yet that its own link to the target has failed. These
-// frames travel only on direct sessions, so no link needs two relays. Use only on the loop's thread.
+// frames are passed on only between direct sessions, so no link needs two relays. A probe on a relayed session ends its
+// hold-down (session_host.hpp). Use only on the loop's thread.
 #pragma once
 
 #include <phoenix/codec/detail/session_messages.hpp>
@@ -61,6 +62,8 @@ private:
     struct member {
         node_id node = 0;
         bool is_removed = false;
+        /// The last time at which the member had a link.
+        net::monotonic_time linked_at = net::monotonic_time::min();
         /// True from a round of probes until its first answer.
         bool is_probing = false;
         /// No round begins before this time, since a detour is being opened.
@@ -89,6 +92,8 @@ private:
     [[nodiscard]] net::task<std::string> dial(member_ptr peer, std::string address);
     [[nodiscard]] net::task<> keep_linked(member_ptr peer);
     void probe(member& target);
+    /// Lets all relayed links move to their direct paths, since one of these may be a leg of the only detour.
+    void release_hold_downs(const codec::frame& probe);
     void serve_as_relay(node_id sender, codec::route message);
     void serve_as_end(node_id via, codec::route message);
     [[nodiscard]] net::task<> open_detour(member_ptr peer, link_route route, digest256 ticket);

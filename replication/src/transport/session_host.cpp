@@ -22,9 +22,7 @@ namespace phoenix::replication {
 
 namespace {
 
-/// A move counts as failed if the link needs a relay again within `hold_down_max`.
 constexpr net::nanoseconds hold_down_min = std::chrono::seconds(4);
-constexpr net::nanoseconds hold_down_max = std::chrono::minutes(1);
 
 /// True if a session has ended because its data was altered or invalid, or because a certificate is no longer accepted.
 [[nodiscard]] bool is_alarming(const std::exception_ptr& end) {
@@ -78,13 +76,16 @@ private:
     std::unique_ptr<session> talk_;
 };
 
-void session_host::hold_down::relayed(net::monotonic_time now) noexcept {
-    if (const net::monotonic_time moved = std::exchange(moved_at, net::monotonic_time::min());
-        moved != net::monotonic_time::min()) {
-        const bool has_failed = now - moved < hold_down_max;
-        pause = has_failed ? std::max(hold_down_min, doubled(pause, hold_down_max)) : net::nanoseconds(0);
-        until = net::later(now, pause);
+void session_host::hold_down::relayed(net::monotonic_time now, bool has_stalled) noexcept {
+    const net::monotonic_time moved = std::exchange(moved_at, net::monotonic_time::min());
+    if (now - hold_down_max < moved) {
+        pause = std::max(hold_down_min, doubled(pause, hold_down_max));
+    } else if (has_stalled || moved != net::monotonic_time::min()) {
+        pause = has_stalled ? hold_down_min : net::nanoseconds(0);
+    } else {
+        return;
     }
+    until = net::later(now, pause);
 }
 
 net::task<greeting> session_host::open(frame_stream& frames, link_route route, std::size_t secret) {
@@ -183,8 +184,10 @@ std::optional<handshake_refused> session_host::admit(session& added, const link_
     if (std::optional<handshake_refused> refusal = state_.sessions.check(peer, route)) {
         return refusal;
     }
+    session* const present = state_.sessions.find(peer);
+    const bool replaces_direct = present != nullptr && present->relay() == 0;
     try {
-        if (session* const present = state_.sessions.find(peer)) {
+        if (present != nullptr) {
             close(*present, close_reason::replaced,
                   "a later connection between the same nodes replaces this one");
         }
@@ -199,7 +202,7 @@ std::optional<handshake_refused> session_host::admit(session& added, const link_
     }
     continue_counts(added);
     if (route.relay != 0) {
-        holds_[peer.node].relayed(state_.loop.now());
+        holds_[peer.node].relayed(state_.loop.now(), replaces_direct);
     }
     state_.refusals.erase(peer.node);
     // This may be the node that failed before it named itself. If not, that node is listed again at its next attempt.

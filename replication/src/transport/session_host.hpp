@@ -18,6 +18,7 @@
 #include "transport/session.hpp"
 
 #include <array>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <exception>
@@ -53,6 +54,17 @@ public:
     /// Ends the sessions that use the direct link to a node, and refuses new ones.
     void cut(node_id node);
 
+    /// A move to the direct path counts as failed if the link needs a relay again within this time. It is also the
+    /// longest pause before the next move.
+    static constexpr net::nanoseconds hold_down_max = std::chrono::minutes(1);
+
+    /// Lets the relayed link to a node move at once. If that move fails, the next pause is still longer.
+    void release_hold_down(node_id node) noexcept {
+        if (const auto found = holds_.find(node); found != holds_.end()) {
+            found->second.until = net::monotonic_time::min();
+        }
+    }
+
 private:
     class owned_session;
 
@@ -83,7 +95,8 @@ private:
         /// No session moves before this time.
         net::monotonic_time until = net::monotonic_time::min();
 
-        void relayed(net::monotonic_time now) noexcept;
+        /// `has_stalled` is true if the relayed session replaces a direct one.
+        void relayed(net::monotonic_time now, bool has_stalled) noexcept;
     };
 
     mesh_state& state_;

@@ -16,7 +16,7 @@ verdicts::detail::health_reports healthy_reports(std::uint64_t size) {
     verdicts::detail::health_report report{.disk = verdicts::disk_health::ok};
     report.groups.push_back({.name = "locks", .leader = 1, .term = 1, .can_vote = true});
     for (std::uint64_t node = 1; node <= size; ++node) {
-        report.members.push_back({.node = phoenix::node_id(node)});
+        report.members.push_back({.node = phoenix::node_id(node), .address = "host:" + std::to_string(node)});
         report.groups[0].voters.push_back(report.members.back().node);
     }
     verdicts::detail::health_reports reports;
@@ -152,6 +152,26 @@ BOOST_AUTO_TEST_CASE(a_relay_may_stop_if_another_node_can_take_over) {
     // A relayed link cannot carry another one.
     relay_link(reports, 2, 5, 1);
     BOOST_TEST(stop_permissions(reports) == "nyyyy");
+}
+
+BOOST_AUTO_TEST_CASE(a_member_without_an_address_is_no_relay) {
+    auto reports = healthy_reports(4);
+    relay_link(reports, 1, 2, 3);
+    BOOST_TEST(stop_permissions(reports) == "yyyy");
+    for (auto& [node, report] : reports) {
+        report.members[3].address.clear();
+    }
+    BOOST_TEST(stop_permissions(reports) == "yyny");
+}
+
+BOOST_AUTO_TEST_CASE(any_member_can_relay_between_the_replicas_of_a_shard) {
+    auto reports = healthy_reports(5);
+    for (auto& [node, report] : reports) {
+        const auto role = node <= 3 ? verdicts::shard_role::holding : verdicts::shard_role::none;
+        report.keyspaces.push_back({"carts", 3, 0, {{role, {1, 2, 3}}}});
+    }
+    relay_link(reports, 1, 2, 3);
+    BOOST_TEST(judge_health(1, reports).tolerated_failures == 1U);
 }
 
 BOOST_AUTO_TEST_CASE(a_member_that_only_others_are_linked_to_is_named_as_unreachable) {

@@ -110,6 +110,18 @@ BOOST_AUTO_TEST_CASE(a_node_without_its_directory_refuses_to_leave_and_keeps_tak
     put(third, "late");
 }
 
+BOOST_AUTO_TEST_CASE(a_relay_refuses_to_leave_until_the_direct_link_is_back) {
+    lab here;
+    here.bootstrap({disk, disk});
+    const test_node& third = here[3];
+    here.world.cut(here.machine(1), here.machine(2));
+    here.world.run_for(5s);
+    BOOST_TEST(is_outcome(here.await(third, list_of(third).leave(5s)), rejected, "this node relays"));
+    here.world.heal(here.machine(1), here.machine(2));
+    here.world.run_for(20s);
+    BOOST_TEST(here.await(third, list_of(third).leave()).is_ok());
+}
+
 BOOST_AUTO_TEST_CASE(a_leaving_leader_hands_over_its_writes_and_its_vote) {
     lab here;
     here.bootstrap({disk, memory});

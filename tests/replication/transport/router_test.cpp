@@ -350,6 +350,45 @@ BOOST_AUTO_TEST_CASE(a_direct_path_that_keeps_stalling_after_its_handshake_is_tr
     BOOST_TEST(moves <= 7);
 }
 
+BOOST_AUTO_TEST_CASE(a_path_that_passes_only_handshakes_is_soon_left_for_a_relay) {
+    for (std::uint64_t seed = 1; seed <= 10; ++seed) {
+        routed_lab lab(3, seed);
+        lab[1].options.recovery_time = lab[2].options.recovery_time = 5s;
+        lab.world.run_for(3s);
+        // Like a wrong MTU: new connections work until they carry a session.
+        net::nanoseconds last_stall{0};
+        for (net::nanoseconds time{0}; time < 5s; time += 10ms) {
+            if (lab[1].way_to(2) == 0 && lab[2].way_to(1) == 0) {
+                lab.world.cut(*lab[1].machine, *lab[2].machine);
+                last_stall = time;
+            } else {
+                lab.world.heal(*lab[1].machine, *lab[2].machine);
+            }
+            lab.world.run_for(10ms);
+        }
+        BOOST_TEST((last_stall < 2s && lab[1].way_to(2) == 3), "seed " << seed);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_link_leaves_its_relay_early_if_another_link_needs_it_for_a_detour) {
+    routed_lab lab(4);
+    lab.world.run_for(3s);
+    // The link between the nodes 1 and 3 flaps, and ends up held on node 4.
+    lab.world.cut(*lab[2].machine, *lab[3].machine);
+    for (int flap = 0; flap < 5; ++flap) {
+        BOOST_TEST_REQUIRE(lab.world.run_until([&] { return lab[1].way_to(3) == 0; }, 70s));
+        lab.world.cut(*lab[1].machine, *lab[3].machine);
+        BOOST_TEST_REQUIRE(lab.world.run_until([&] { return lab[1].way_to(3) == 4; }, 10s));
+        lab.world.heal(*lab[1].machine, *lab[3].machine);
+    }
+    lab.world.heal(*lab[2].machine, *lab[3].machine);
+    BOOST_TEST_REQUIRE(lab.world.run_until([&] { return lab[2].way_to(3) == 0; }, 15s));
+    BOOST_TEST_REQUIRE(lab[1].way_to(3) == 4);
+    lab.world.cut(*lab[1].machine, *lab[2].machine);
+    lab.world.cut(*lab[4].machine, *lab[2].machine);
+    BOOST_TEST(lab.await_relay(0, 15s) == 3);
+}
+
 BOOST_AUTO_TEST_CASE(a_neighbour_that_cannot_be_dialled_is_passed_over) {
     for (std::uint64_t seed = 1; seed <= 6; ++seed) {
         routed_lab lab(4, seed);
