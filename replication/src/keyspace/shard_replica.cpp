@@ -474,7 +474,6 @@ void shard_replica::create_copy(net::monotonic_time now) {
 
 void shard_replica::host(net::monotonic_time now, std::unique_ptr<placed_shard> placed) {
     PHOENIX_ASSERT(is<no_copy>(), "a node has one copy of a shard, also on its disk", number_, life_.index());
-    life_ = filling{};
     incarnation_ = placed->data.self().incarnation;
     placed->data.set_cache(space_.options.is_cache);
     if (persistence* const disk = placed->data.disk()) {
@@ -484,6 +483,7 @@ void shard_replica::host(net::monotonic_time now, std::unique_ptr<placed_shard> 
     copy_ = std::make_shared<shard_copy>(space_, std::move(placed), static_cast<shard_host&>(*this));
     identity_ = identity_watch(ack_options().repeat_interval);
     quorum_.emplace(space_, number_, *copy_, peers_, replicas_);
+    life_ = filling{};
     is_running_ = has_warned_ = false;
     load_deadline_ = net::later(now, space_.shared.options.load_timeout);
 }

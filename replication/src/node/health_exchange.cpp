@@ -55,6 +55,8 @@ struct health_query {
     /// Makes the receiver call all its peers, since a link that was cut stays up for some seconds. That takes a call on each
     /// link of the cluster, so only request_stop() asks for it.
     bool tests_links = false;
+    /// Makes page 1 come at once, for a caller that needs only the names of the groups and keyspaces.
+    bool skips_tests = false;
 };
 
 [[nodiscard]] net::task<result<codec::rpc_value>>
@@ -233,7 +235,7 @@ private:
             claims_[query.claim] = net::later(now, query.claim_lifetime);
         }
         std::erase_if(claims_, [now](const auto& each) { return each.second <= now; });
-        if (query.page == 1) {
+        if (query.page == 1 && !query.skips_tests) {
             const net::nanoseconds time = std::min<net::nanoseconds>(call.timeout / 2, health_test_max);
             calls_->spawn(call, test_and_reply(call.id, query.tests_links, net::later(now, time)));
             return;
@@ -429,7 +431,7 @@ public:
         std::vector<net::task<>> visits;
         visits.reserve(peers.size());
         for (const node_id peer : peers) {
-            visits.push_back(complete(peer, {}, {.has_more = true}));
+            visits.push_back(complete(peer, {.skips_tests = true}, {.has_more = true}));
         }
         co_await net::when_all(std::move(visits));
         co_return std::move(reports_);

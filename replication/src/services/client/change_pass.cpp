@@ -8,15 +8,15 @@ change_pass::change_pass(const copy_source& source, std::uint64_t covered)
     : objects_(&source.objects()), covered_(covered), indices_(source.changed_since(covered)) {}
 
 change_pass::change_pass(const copy_source& source, const topic_set& topics)
-    : objects_(&source.objects()), indices_(std::in_place) {
+    : objects_(&source.objects()), indices_(std::in_place), topics_(std::in_place) {
     for (copy_topic& each : topics.without_overlaps()) {
-        topics_.add(std::move(each));
+        topics_->add(std::move(each));
     }
 }
 
 const stored_object* change_pass::next(std::size_t& budget) {
-    if (!topics_.empty() && position_ == indices_->size()) {
-        const stored_object* const object = topics_.next(*objects_, budget);
+    if (topics_ && !topics_->empty() && position_ == indices_->size()) {
+        const stored_object* const object = topics_->next(*objects_, budget);
         if (object == nullptr || object->index() >= end_) {
             return nullptr;
         }

@@ -48,7 +48,7 @@ private:
     std::optional<std::vector<std::uint32_t>> indices_;
     /// The next element of `indices_`, or the index at which the search continues.
     std::size_t position_ = 0;
-    topic_walk topics_;
+    std::optional<topic_walk> topics_;
     bool is_done_ = false;
 };
 

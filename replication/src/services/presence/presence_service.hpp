@@ -46,6 +46,8 @@ public:
     // --- presence_protocol
     void stop() override;
 
+    [[nodiscard]] bool has_stopped() const noexcept { return owners_.find(self_)->second.has_left; }
+
     void set_fenced(bool is_fenced) noexcept override { is_fenced_ = is_fenced; }
 
     void close() noexcept override;

@@ -182,11 +182,14 @@ void pubsub_service::tick(net::monotonic_time now, protocol_output& out) {
         // Nobody confirms to a node without subscriptions.
         confirmed_.set();
     }
-    if (!has_work_ && now < next_tick_ && presence_revision_ == presence_->revision()) [[likely]] {
+    // The stopping node asks delays_stop() only after a tick, and a link that drains causes none.
+    const bool is_draining = presence_->has_stopped() && delays_stop();
+    if (!is_draining && !has_work_ && now < next_tick_ && presence_revision_ == presence_->revision())
+        [[likely]] {
         return;
     }
     has_work_ = false;
-    next_tick_ = net::no_deadline;
+    next_tick_ = is_draining ? net::later(now, blocked_pause) : net::no_deadline;
     presence_revision_ = presence_->revision();
     seal_packets();
     send_packets(now, out);
