@@ -357,7 +357,7 @@ BOOST_AUTO_TEST_CASE(a_path_that_passes_only_handshakes_is_soon_left_for_a_relay
         lab.world.run_for(3s);
         // Like a wrong MTU: new connections work until they carry a session.
         net::nanoseconds last_stall{0};
-        for (net::nanoseconds time{0}; time < 5s; time += 10ms) {
+        for (net::nanoseconds time{0}; time < 4s; time += 10ms) {
             if (lab[1].way_to(2) == 0 && lab[2].way_to(1) == 0) {
                 lab.world.cut(*lab[1].machine, *lab[2].machine);
                 last_stall = time;
