@@ -53,14 +53,18 @@ void replace(cluster& nodes, std::size_t lost, net::sim::random_source& random) 
         return most;
     };
     // Its successor may fence the process before any other link works. A closing can end it until one does.
-    const auto is_heard = [&, before = delivered()] {
+    std::uint64_t before = delivered();
+    const auto is_heard = [&] {
+        if (nodes.peer(lost)->status().links.empty()) {
+            before = delivered(); // its old links may deliver some batches, and then time out
+        }
         return delivered() >= std::min(before + 1, nodes.peer(lost)->status().has.at(process));
     };
     nodes.rejoin(lost);
     const auto is_refused = [&] {
         return nodes.peer(lost)->admin().loading_obstacle().find("closing") != std::string::npos;
     };
-    if (!all.run_until([&] { return (nodes.peer(lost)->admin().is_fenced() && is_heard()) || is_refused(); },
+    if (!all.run_until([&] { return (is_heard() && nodes.peer(lost)->admin().is_fenced()) || is_refused(); },
                        returning_max)) {
         return nodes.blame("the node that was isolated is neither fenced nor refused");
     }
@@ -69,7 +73,14 @@ void replace(cluster& nodes, std::size_t lost, net::sim::random_source& random) 
     }
     nodes.dismiss(lost);
     if (random.below(2) == 0) {
-        nodes.stop(lost);
+        return nodes.stop(lost);
+    }
+    // Its links may still time out before it has delivered the rest.
+    const auto is_settled = [&] {
+        return is_refused() || delivered() >= nodes.peer(lost)->status().has.at(process);
+    };
+    if (all.run_until(is_settled, returning_max) && is_refused()) {
+        nodes.abandon(lost);
     }
 }
 

@@ -3,7 +3,8 @@
 // list all the time. In the end, all nodes must have the same list and the same content, no write may be lost unless
 // all its holders were, no deleted data may have returned, and all deletions must be forgotten.
 //
-// Machine 1 founds the list. It keeps its address, so that nodes can find each other even if all others have moved.
+// Machine 1 founds the list. It keeps its address, so that nodes can find each other even if all others have moved. While
+// it is no member, it connects nobody, so the operator then tells the members of their new addresses.
 //
 // If the plan damages data silently, it does so on the disk of one node that cannot vote. A damaged voter counts as a
 // lost one, and the group often has only one or two voters. The scenario `raft` damages the disks of voters. If most other
@@ -49,6 +50,8 @@ struct member_process {
     replication::member_service* members = nullptr;
     net::event stop_wanted;
     net::event leave_wanted;
+    /// True if the latest list has lacked this node at some time during the process.
+    bool was_off_list = false;
     /// The nodes that this process must remove.
     std::map<std::uint64_t, departure> removals;
 };
@@ -301,6 +304,7 @@ private:
     [[nodiscard]] net::task<> administer(member_machine& own) {
         member_process& process = *own.process;
         for (;;) {
+            process.was_off_list = process.was_off_list || !judge_.members().contains(own.id);
             co_await net::sleep_for(200ms);
             if (own.id == 1 && process.members->status().number == 0) {
                 const replication::result<std::uint64_t> founded = co_await process.members->bootstrap();
@@ -373,10 +377,11 @@ private:
         }
     }
 
-    /// A node that is off the list may hear of a closing before it hears of its ban. A member must never be refused.
+    /// A node that is off the list may hear of a closing before it hears of its ban, and even while its request to join is
+    /// being granted. A node that stays a member must never be refused.
     [[nodiscard]] bool is_shut_out(const member_machine& own) const {
         return own->admin().is_banned() ||
-               (!judge_.members().contains(own.id) &&
+               ((own.process->was_off_list || !judge_.members().contains(own.id)) &&
                 own->admin().loading_obstacle().find("closing") != std::string::npos);
     }
 
@@ -478,6 +483,14 @@ private:
             });
             if (guide != cluster_.end()) {
                 own.post([&own, address = guide->address()] { own->admin().dial(address); });
+            }
+        } else if (!judge_.members().contains(1)) {
+            for (const member_machine& each : cluster_) {
+                const auto listed = judge_.members().find(each.id);
+                if (each.id != own.id && listed != judge_.members().end() &&
+                    listed->second != each.address()) {
+                    own.post([&own, address = each.address()] { own->admin().dial(address); });
+                }
             }
         } else if (std::ranges::all_of(cluster_, [](const member_machine& each) {
                        return !each.is_running() || each->is_loading();
