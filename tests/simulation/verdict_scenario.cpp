@@ -172,6 +172,8 @@ private:
         loop.log.messages_per_window = 10'000;
         loop.log.sink = [this](const net::log_record& record) {
             last_shortage_ = record.event == "journal_full" ? world_.elapsed() : last_shortage_;
+            // A deleted directory confirms writes until its node notices. These prove no majority for a later stop.
+            last_fault_ = record.event == "directory_lost" ? world_.elapsed() : last_fault_;
         };
         host& own = cluster_.add_machine(loop);
         replication::node_options& options = own.options;
