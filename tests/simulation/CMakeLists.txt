@@ -93,6 +93,8 @@ phoenix_command_test(simulation/shards_closing_is_given_up phoenix_sim --scenari
 phoenix_command_test(simulation/causal_late_operation phoenix_sim --scenario causal --seeds 192 --timeout 600)
 # A node confirms a write from a deleted directory, shortly before it may stop.
 phoenix_command_test(simulation/verdict_stop_after_deletion phoenix_sim --scenario verdict --seeds 230 --timeout 600)
+# A node keeps restarting on a disk that tears each write, and must not forget a closing.
+phoenix_command_test(simulation/verdict_torn_copies phoenix_sim --scenario verdict --seeds 242 --timeout 600)
 phoenix_command_test(simulation/delta_without_faults
   phoenix_sim --scenario delta --no-faults --jobs 2 --seeds ${delta_without_faults})
 if(NOT PHOENIX_SANITIZE)

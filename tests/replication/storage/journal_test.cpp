@@ -226,6 +226,16 @@ net::task<> interrupt_on_full_disk(journal& log, journal_lab* here) {
     co_await log.until_durable(log.last());
 }
 
+/// Leaves two records that were not synced, a gap, and a durable record.
+net::task<> commit_around_gap(journal& log) {
+    append(log, "old");
+    append(log, std::string(2000, 'x'));
+    co_await net::sleep_for(10ms);
+    append(log, "dropped");
+    log.interrupt("a test");
+    co_await log.until_durable(append(log, "new"));
+}
+
 /// Appends one record for each element of `most`. The element receives the most bytes read from its record in one turn.
 net::task<> append_backlog(journal& log, const std::string* text, std::vector<std::size_t>* most) {
     const net::loop& here = co_await net::this_loop();
@@ -463,6 +473,28 @@ BOOST_AUTO_TEST_CASE(an_interruption_drops_records_that_wait_for_disk_space) {
     BOOST_TEST(here.found.back() == "two");
     BOOST_TEST(here.content.has_gap);
     BOOST_TEST(here.content.damaged.empty());
+}
+
+BOOST_AUTO_TEST_CASE(a_torn_copy_of_the_records_around_a_gap_does_not_end_with_an_old_one) {
+    for (std::uint64_t seed = 1; seed <= 10; ++seed) {
+        BOOST_TEST_INFO_SCOPE("seed " << seed);
+        journal_lab here(seed);
+        here.start(commit_around_gap);
+        here.all.kill(here.machine());
+        net::sim::disk_plan tearing;
+        tearing.write_error_rate = 1'000'000;
+        here.all.change_disk(here.machine(), tearing);
+        here.append_durably({});
+        BOOST_TEST(!here.content.is_tail_contiguous);
+        here.all.kill(here.machine());
+        here.all.change_disk(here.machine(), {});
+        here.append_durably({});
+        BOOST_TEST(here.found.back() == "new");
+        // The complete copy outlasts the originals that were not synced.
+        here.lose_power();
+        BOOST_TEST(std::ranges::count(here.read(), "old") > 0);
+        BOOST_TEST(here.found.back() == "new");
+    }
 }
 
 BOOST_AUTO_TEST_CASE(a_dropped_record_needs_no_space) {

@@ -76,6 +76,7 @@ struct journal_content {
     /// Frequent restarts therefore need no additional space.
     std::vector<kept_record> tail;
     /// False if records are missing within the tail. The journal then gives the tail new numbers.
+    /// read_journal() returns such a tail as a single record, so that a torn write leaves no partial copy.
     bool is_tail_contiguous = true;
     /// True if an interruption of the journal has left a gap just before the tail.
     bool does_tail_follow_gap = false;
@@ -101,6 +102,7 @@ struct journal_content {
 [[nodiscard]] std::uint64_t last_segment_number(const journal_content& found) noexcept;
 
 /// Calls visit(record) for each record from number `from` on, in order. The record is valid until visit() returns.
+/// After a gap and a restart, it visits the last records a second time, in order and with the same numbers.
 /// The visits count as background work (net/background.hpp), so the task pauses between them. Throws the errors of net::file,
 /// and errc::unsupported_format.
 [[nodiscard]] net::task<journal_content> read_journal(std::string folder, std::uint64_t from,
