@@ -6,6 +6,9 @@ add_executable(user "${USER_FOLDER}/user.cpp" "${USER_FOLDER}/boost_user.cpp")
 target_link_libraries(user PRIVATE phoenix::net phoenix::tls phoenix::codec phoenix::crdt phoenix::sim_runner)
 find_path(USER_ASIO asio.hpp REQUIRED)
 target_include_directories(user SYSTEM PRIVATE "${USER_ASIO}")
+# The check must find a generated header, which is named without its folder.
+add_custom_command(OUTPUT generated.h COMMAND "${CMAKE_COMMAND}" -E touch generated.h)
+target_sources(user PRIVATE generated.h)
 phoenix_check_coroutines(user)
 
 # The programs that were written for the releases. A later release may deprecate what they use, so warnings are allowed.
