@@ -16,6 +16,7 @@
 #include <bit>
 #include <cstddef>
 #include <exception>
+#include <limits>
 #include <memory>
 #include <new>
 #include <span>
@@ -26,6 +27,9 @@
 namespace phoenix::replication {
 
 namespace {
+
+/// The value of persistence::members_seen_ while the journal may lack the latest record of the members and closings.
+constexpr std::uint64_t members_dropped = std::numeric_limits<std::uint64_t>::max();
 
 /// The frames of a large batch, as the payload of a record in the journal.
 class batch_payload final : public large_payload {
@@ -284,6 +288,8 @@ void persistence::batch_joined(const crdt::replica_id& origin, const logged_batc
         if (next_) {
             next_->add(added, batch.first);
         }
+        // The batch itself may have overflowed the journal, which has then dropped the records before it.
+        append_members_if_changed();
     } catch (const std::bad_alloc&) {
         interrupt();
         journal_->interrupt("out of memory");
@@ -300,7 +306,11 @@ void persistence::tick() {
     if (open_group_ || objects_.has_strict_changes()) {
         commit();
     }
-    append_members_if_changed();
+    // A dropped record waits for the next batch or snapshot. If all shards repeated theirs at once, they could overflow
+    // the journal again and again.
+    if (members_seen_ != members_dropped) {
+        append_members_if_changed();
+    }
     if (const std::uint64_t transfers = delta_.counters().transfers_joined; transfers != transfers_seen_) {
         transfers_seen_ = transfers;
         // A transfer brings objects without their batches, so the journal does not have them.
@@ -369,6 +379,11 @@ void persistence::interrupt() {
 void persistence::journal_interrupted(bool is_slow) {
     if (journal_ != nullptr && (has_unsynced_records() || !tag_.shard.is_placed() || journal_->is_lost())) {
         interrupt();
+    }
+    // A restart also restores the batches after the gap. Without the closings that it had inherited before them, a new
+    // copy would look as if it had missed these, and its peers would refuse it for good.
+    if (is_interrupted()) {
+        members_seen_ = members_dropped;
     }
     if (!is_slow) {
         fail_if_interrupted();
