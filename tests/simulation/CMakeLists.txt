@@ -91,6 +91,8 @@ phoenix_command_test(simulation/raft_founding_is_lost phoenix_sim --scenario raf
 phoenix_command_test(simulation/shards_closing_is_given_up phoenix_sim --scenario shards --seeds 3 --timeout 600)
 # A write error drops the closing that a new copy has inherited from the journal. Batches follow, and then a crash.
 phoenix_command_test(simulation/shards_closing_is_dropped phoenix_sim --scenario shards --seeds 264 --timeout 600)
+# A node that has left returns empty, with a clock that is behind, and restarts before it has joined.
+phoenix_command_test(simulation/shards_restart_before_rejoining phoenix_sim --scenario shards --seeds 429 --timeout 600)
 # The news of a closing overtakes an operation.
 phoenix_command_test(simulation/causal_late_operation phoenix_sim --scenario causal --seeds 192 --timeout 600)
 phoenix_command_test(simulation/delta_without_faults

@@ -681,9 +681,15 @@ void node_impl::adopt(const codec::raft_member_list& list) {
         placed_.holders().adopt(list);
         // The members have closed the incarnations of a node that has left, so its old data must not return.
         const codec::list_row* const own = find_row(list, self().node);
-        if (own != nullptr && has_past_ && !source_->has_handed_over() &&
+        if (own != nullptr && !source_->has_handed_over() &&
             own->left_in >= list_.rows().at(self().node).first_incarnation) {
-            list_.merge({.node = self().node, .ban = own->left_in});
+            if (has_past_) {
+                list_.merge({.node = self().node, .ban = own->left_in});
+            } else if (own->left_in < self().incarnation) {
+                // This process began empty. Its data only seems older because its clock was behind, but a restart
+                // before it has joined could no longer tell, and would ban it.
+                members_.merge({.node = self().node, .first_incarnation = own->left_in + 1});
+            }
         }
         members_changed();
         bans_.enforce(); // at once, since a banned node must not ask to join again
