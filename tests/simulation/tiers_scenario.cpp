@@ -151,6 +151,7 @@ private:
         tiers_run& all;
         /// A node that has lost its disk continues in a new directory.
         std::size_t disks_lost = 0;
+        bool has_damaging_disk = false;
     };
 
     /// For members that are constructed before `world_` is bound.
@@ -194,10 +195,19 @@ private:
             co_await own->admin().bootstrap(recovery_max);
             all->is_bootstrapped_ = true;
         }
-        while (!own->admin().is_fenced()) {
+        // A disk that misdirects writes can drop the end of the journal without a trace, and with it a closing. The
+        // members then refuse that directory, and the operator empties it, as the node advises.
+        const auto is_refused = [&own] {
+            return own.has_damaging_disk &&
+                   own->admin().loading_obstacle().find("closing") != std::string::npos;
+        };
+        while (!own->admin().is_fenced() && !is_refused()) {
             co_await net::sleep_for(250ms);
         }
-        // A clock was set back. Restart the process, as supervisors do.
+        if (is_refused()) {
+            all->lose_disk(own.options.id - 1);
+        }
+        // Otherwise, a clock was set back. Restart the process, as supervisors do.
         all->cluster_.restart_later(own, 1s);
         co_await children.join();
     }
@@ -262,6 +272,7 @@ private:
         net::sim::disk_plan damaging = disk_;
         damaging.corrupt_rate = damaging.misdirect_rate = 30'000;
         world_.change_disk(cluster_.nodes()[index].machine(), damaging);
+        cluster_.nodes()[index].has_damaging_disk = true;
         witness_.distrust_disk(node_id(index + 1));
     }
 
