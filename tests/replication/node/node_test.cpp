@@ -68,8 +68,9 @@ net::task<> both_dial(node_lab& here, node_log& log) {
     BOOST_TEST(!log.has("protocol violation"));
 }
 
-/// Starts node 2, waits for `between`, and starts node 1. They dial each other, and must keep the connection that node
-/// 1 has dialled, since node 1 has the lower id. Node 2 must stop dialling.
+/// Starts node 2, waits for `between`, and starts node 1. They dial each other, must keep one connection, and must both
+/// stop dialling. Which connection stays depends on whether the handshakes overlap, so mesh_test.cpp checks that in
+/// simulated time.
 net::task<> dial_each_other(node_lab& here, net::nanoseconds between) {
     // Each node needs the other's port before it starts. So start two temporary nodes, and reuse their ports. They
     // listen at an address that no other test uses, so that the ports stay free in between.
@@ -94,20 +95,22 @@ net::task<> dial_each_other(node_lab& here, net::nanoseconds between) {
     loopback_node& b = here.start(high);
     co_await net::sleep_for(between);
     loopback_node& a = here.start(low);
-    here.expect("only the session that node 1 dialled is left", [&] {
+    here.expect("both ends have the same single session", [&] {
         const node_status ours = a->status();
         const node_status theirs = b->status();
-        return ours.links.size() == 1 && theirs.links.size() == 1 && ours.links[0].dialled &&
-               !theirs.links[0].dialled;
+        return ours.links.size() == 1 && theirs.links.size() == 1 &&
+               ours.links[0].dialled != theirs.links[0].dialled;
     });
     co_await here.expected();
     a.count();
     here.expect("a change arrives over this session", [&] { return b.counted() == 1; });
     co_await here.expected();
-    // One attempt to dial may still be in progress. A node that went on dialling would make about ten more.
-    const std::uint64_t dialled = b->status().sessions.dialled;
+    // One attempt to dial may still be due. A node that went on dialling would make about ten more.
+    const std::uint64_t dialled_by_low = a->status().sessions.dialled;
+    const std::uint64_t dialled_by_high = b->status().sessions.dialled;
     co_await net::sleep_for(200ms);
-    BOOST_TEST(b->status().sessions.dialled <= dialled + 1);
+    BOOST_TEST(a->status().sessions.dialled <= dialled_by_low + 1);
+    BOOST_TEST(b->status().sessions.dialled <= dialled_by_high + 1);
     BOOST_TEST(a->status().sessions.refused == 0U);
 }
 
@@ -347,11 +350,11 @@ BOOST_AUTO_TEST_CASE(there_is_one_session_to_each_peer) {
     on_each_driver(both_dial);
 }
 
-BOOST_AUTO_TEST_CASE(two_nodes_that_dial_each_other_keep_the_session_that_the_lower_id_dialled) {
+BOOST_AUTO_TEST_CASE(two_nodes_that_dial_each_other_at_once_keep_one_session_and_stop_dialling) {
     on_each_driver(crossing);
 }
 
-BOOST_AUTO_TEST_CASE(the_node_with_the_higher_id_stops_dialling_if_both_nodes_dial_each_other) {
+BOOST_AUTO_TEST_CASE(a_node_that_dialled_in_vain_stops_once_its_peer_has_started_and_is_linked) {
     on_each_driver(higher_first);
 }
 

@@ -137,6 +137,20 @@ BOOST_AUTO_TEST_CASE(two_nodes_that_dial_each_other_keep_one_session) {
     BOOST_TEST(two->targets()[0].is_linked);
 }
 
+BOOST_AUTO_TEST_CASE(a_working_session_stays_if_the_node_with_the_lower_id_dials_later) {
+    mesh_lab here;
+    mesh_machine& one = here.add(1);
+    mesh_machine& two = here.add(2, {"10.0.0.1:7000"});
+    BOOST_TEST(here.run_until([&] { return one.is_linked(2) && two.is_linked(1); }));
+    one->dial("10.0.0.2:7000");
+    here.all.run_for(10s);
+    BOOST_TEST(one.up == 1U);
+    BOOST_TEST(two.up == 1U);
+    BOOST_TEST((two->find(1)->side() == handshake::side::dialer));
+    BOOST_TEST(one->counters().refused == 0U);
+    BOOST_TEST(one->targets()[0].is_linked);
+}
+
 BOOST_AUTO_TEST_CASE(a_peer_with_another_secret_is_refused_and_listed_in_refusals) {
     mesh_lab here;
     mesh_machine& one = here.add(1);
