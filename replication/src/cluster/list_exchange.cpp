@@ -261,16 +261,18 @@ void list_exchange::tick(net::monotonic_time now, protocol_output& out) {
     if (is_leaving_ && !has_handed_over_) {
         advance_leaving();
     } else if (is_handing_over() && try_hand_over()) {
-        // The members with data on disk have changed, so the last round is repeated.
+        // The members with data on disk have changed, or a member has lost the data, so the last round is repeated.
         try_confirm_disks();
     }
     const std::uint64_t claim = node_->holders().claim();
     if (std::exchange(claim_seen_, claim) != claim || retry_due_ <= now) {
         const std::optional<codec::list_row> wanted = own_request();
-        retry_due_ = wanted ? net::later(now, retry_interval) : net::no_deadline;
+        const bool will_ask = wanted || (has_handed_over_ && !has_left());
+        retry_due_ = will_ask ? net::later(now, retry_interval) : net::no_deadline;
         if (wanted) {
             request(*wanted);
         }
+        watch_joining(wanted && !has_member(current_, self_), out);
     }
     send_requests(out);
 }
@@ -356,6 +358,29 @@ std::optional<codec::list_row> list_exchange::own_request() const {
     return removed;
 }
 
+void list_exchange::watch_joining(bool has_asked, protocol_output& out) {
+    constexpr std::int64_t patience = std::chrono::seconds(10) / retry_interval;
+    requests_to_join_ = has_asked ? requests_to_join_ + 1 : 0;
+    if (requests_to_join_ != patience) {
+        return;
+    }
+    std::string missing;
+    for (const codec::list_row& each : current_.rows) {
+        const auto leads_there = [&](const auto& link) {
+            return link.second.node == each.node;
+        };
+        if (each.is_member() && each.can_vote && std::ranges::none_of(links_, leads_there)) {
+            missing +=
+                (missing.empty() ? "; it has no connection to node " : ", ") + std::to_string(each.node);
+        }
+    }
+    out.log(
+        net::log_level::warning, "joining_delayed",
+        "this node is still not on the member list. It needs a direct connection to the list's leader, and a "
+        "majority of the voters" +
+            missing);
+}
+
 void list_exchange::request(const codec::list_row& wanted) {
     outgoing_.insert_or_assign(node_id(wanted.node), wanted);
     collect(wanted);
@@ -394,7 +419,8 @@ void list_exchange::send_requests(protocol_output& out) {
     for (const auto& [node, row] : std::exchange(outgoing_, {})) {
         const codec::frame frame = codec::encode(codec::list_request{current_.cluster_id, row});
         for (const auto& [id, link] : links_) {
-            if (link.theirs) {
+            // Until the link is open, a leaving node cannot know whether the peer has restarted without its data.
+            if (link.theirs && (link.is_open || row.left_in == 0)) {
                 out.send(id, frame);
             }
         }
@@ -456,7 +482,9 @@ bool list_exchange::is_handing_over() const {
     if (!has_handed_over_) {
         return is_leaving_;
     }
-    return !has_left() && node_->keeps_data() && confirmed_disks_ != hash_other_disks(current_, self_);
+    // The removal may have to wait for the voters. If members restart empty meanwhile, only this node has the data.
+    return !has_left() && (!is_delivered() ||
+                           (node_->keeps_data() && confirmed_disks_ != hash_other_disks(current_, self_)));
 }
 
 bool list_exchange::has_left() const noexcept {
@@ -469,6 +497,10 @@ bool list_exchange::try_hand_over() {
     if (!to_hand_over_) {
         to_hand_over_ = node_->refuse_writes();
     }
+    return is_delivered();
+}
+
+bool list_exchange::is_delivered() const {
     // A newcomer must join first, since only members exchange data.
     if (!to_hand_over_ || !has_member(current_, self_)) {
         return false;

@@ -161,11 +161,15 @@ private:
     /// Returns the request that gives this node an up-to-date row in a list.
     [[nodiscard]] codec::list_row own_row(const codec::raft_member_list& in) const;
     [[nodiscard]] std::optional<codec::list_row> own_request() const;
+    /// Logs a warning once this node has asked to join for a long time.
+    void watch_joining(bool has_asked, protocol_output& out);
     void advance_leaving();
     /// Returns true, and sets `confirmed_disks_`, if enough disks have `to_hand_over_`.
     bool try_confirm_disks();
-    /// Sets `to_hand_over_` if it is missing. Returns true once enough members have these batches.
+    /// Sets `to_hand_over_` if it is missing, and returns is_delivered().
     [[nodiscard]] bool try_hand_over();
+    /// True if `to_hand_over_` is set, and the present processes of enough members have these batches.
+    [[nodiscard]] bool is_delivered() const;
     /// True if all linked nodes among `members` pass the test, and so does a majority of `members`.
     [[nodiscard]] bool is_held_by(const std::vector<node_id>& members,
                                   const std::function<bool(node_id)>& holds) const;
@@ -195,6 +199,7 @@ private:
     requests collected_;
     requests outgoing_;
     net::monotonic_time retry_due_ = net::no_deadline;
+    std::int64_t requests_to_join_ = 0;
     /// The value of holder_record::claim() at the last tick.
     std::uint64_t claim_seen_ = 0;
     /// The result of address() when the links last changed.

@@ -237,6 +237,40 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_also_hands_over_the_writes_that_it_has_ackno
     BOOST_TEST(holds(here[2], "late"));
 }
 
+BOOST_AUTO_TEST_CASE(a_leaving_node_hands_over_again_if_the_members_restart_empty_before_its_removal) {
+    // The second handover must take much longer than a change of the list.
+    net::sim::plan network;
+    network.bytes_per_second = 30'000;
+    lab here(1, network);
+    here.bootstrap({disk, memory});
+    const test_node& leaving = here[3];
+    constexpr int keys = 2'000;
+    for (int key = 0; key < keys; ++key) {
+        put(leaving, std::to_string(key));
+    }
+    here.world.run_for(30s);
+    here.world.kill(here.machine(2));
+    here.world.run_for(10s);
+    BOOST_TEST_REQUIRE(is_outcome(here.await(leaving, list_of(leaving).leave(1s)), unknown, "the voters"));
+
+    here.world.isolate(leaving.machine());
+    here.world.kill(here.machine(1));
+    here.world.run_for(1s);
+    here.world.start(here.machine(1));
+    here.world.start(here.machine(2));
+    here.world.run_for(10s);
+    here.world.rejoin(leaving.machine());
+    BOOST_TEST(here.await(leaving, list_of(leaving).leave(50s)).is_ok());
+    here.world.run_for(10s);
+    for (const std::size_t id : {1, 2}) {
+        int found = 0;
+        for (int key = 0; key < keys; ++key) {
+            found += holds(here[id], std::to_string(key)) ? 1 : 0;
+        }
+        BOOST_TEST(found == keys);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(a_durable_write_survives_a_power_failure_right_after_its_node_has_left) {
     lab here;
     here.bootstrap({disk_with_data, disk_with_data});

@@ -2,6 +2,7 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/consistency.hpp>
 #include <phoenix/replication/error.hpp>
+#include <phoenix/replication/testing.hpp>
 
 #include "../raft/frame_forger.hpp"
 #include "cluster/list_rules.hpp"
@@ -89,6 +90,21 @@ BOOST_AUTO_TEST_CASE(without_a_quorum_members_replicate_but_a_newcomer_gets_noth
     here.world.run_for(8s);
     BOOST_TEST(holds(newcomer, "secret"));
     BOOST_TEST(!newcomer->is_loading());
+}
+
+BOOST_AUTO_TEST_CASE(a_newcomer_that_cannot_reach_the_leader_warns_and_names_it) {
+    lab here;
+    here.bootstrap({memory});
+    testing::cut(*here[1], 3);
+    const test_node& newcomer = here.add_host(memory, &here[2]);
+    here.world.run_for(30s);
+    BOOST_TEST(has_logged(newcomer, "joining_delayed"));
+    BOOST_TEST(newcomer.has_said("no connection to node 1"));
+    BOOST_TEST(!has_logged(here[2], "joining_delayed"));
+
+    testing::heal(*here[1], 3);
+    here.world.run_for(30s);
+    BOOST_TEST(listed_by(newcomer) == (ids{1, 2, 3}));
 }
 
 BOOST_AUTO_TEST_CASE(a_running_cluster_changes_to_a_raft_managed_list_one_node_at_a_time) {
