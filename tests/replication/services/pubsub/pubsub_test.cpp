@@ -10,6 +10,7 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <algorithm>
 #include <map>
 #include <random>
 #include <stdexcept>
@@ -278,6 +279,33 @@ BOOST_FIXTURE_TEST_CASE(no_message_is_lost_when_a_direct_link_replaces_a_relayed
     world.run_for(1s);
     BOOST_TEST((listening.take() == expected));
     BOOST_TEST(scrape(*one).value("phoenix_link_relayed", {{"peer", "3"}}) == 0);
+}
+
+BOOST_AUTO_TEST_CASE(a_stopping_node_ends_as_soon_as_a_slow_link_has_taken_its_messages) {
+    net::sim::plan network;
+    network.bytes_per_second = 2'000'000;
+    network.connection_bytes = 16UL * 1024;
+    pubsub_lab here(1, network);
+    test_node& sender = here.start({});
+    const test_node& receiver = here.start({1});
+    std::size_t received = 0;
+    const subscription reading = receiver->channels().subscribe(
+        topic_kind::channel, "news", [&received](const channel_message& /*got*/) { ++received; });
+    here.world.run_for(4s);
+    std::minstd_rand random(1);
+    constexpr std::size_t messages = 800;
+    for (std::size_t each = 0; each < messages; ++each) {
+        std::string incompressible(1'000, ' ');
+        std::ranges::generate(incompressible, [&] { return static_cast<char>(random()); });
+        BOOST_TEST_REQUIRE(sender->channels().publish("news", incompressible) == 1U);
+    }
+    const net::nanoseconds began = here.world.elapsed();
+    here.world.stop(sender.machine());
+    BOOST_TEST_REQUIRE(!sender.machine().is_up());
+    // The link needs a little over 400 ms. The next periodic tick would come later.
+    BOOST_TEST((here.world.elapsed() - began < 450ms));
+    here.world.run_for(100ms);
+    BOOST_TEST(received == messages);
 }
 
 BOOST_AUTO_TEST_CASE(failing_links_never_repeat_or_reorder_messages) {
