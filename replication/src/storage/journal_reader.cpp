@@ -7,11 +7,11 @@
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
 
+#include "storage/bundle.hpp"
 #include "storage/file_io.hpp"
 #include "storage/length_file.hpp"
 
 #include <algorithm>
-#include <array>
 #include <charconv>
 #include <deque>
 #include <functional>
@@ -236,47 +236,13 @@ struct numbered_record {
     kept_record content;
 };
 
-/// A record that contains copies of earlier ones. Each part consists of the number, the kind and the size of its
-/// original, in 8 bytes each, and the padded payload.
-constexpr auto bundle_kind = record_kind{0x42554E44};
-
-[[nodiscard]] constexpr std::size_t padding_after(std::size_t payload_bytes) noexcept {
-    return record_bytes(payload_bytes) - record_header_bytes - payload_bytes;
-}
-
+/// The parts keep the numbers of their originals, by which users skip those that a snapshot has.
 [[gnu::cold]] [[nodiscard]] kept_record make_bundle(const std::deque<numbered_record>& parts) {
-    constexpr std::array<std::byte, 8> zeros{};
     crdt::byte_writer out;
     for (const auto& [number, each] : parts) {
-        // An earlier bundle adds only its parts, so bundles do not nest.
-        if (each.kind != bundle_kind) {
-            out.write_fixed64(number);
-            out.write_fixed64(static_cast<std::uint32_t>(each.kind));
-            out.write_fixed64(each.payload.size());
-        }
-        out.write_raw(each.payload);
-        out.write_raw(std::span(zeros).first(padding_after(each.payload.size())));
+        append_part(out, number, each);
     }
     return {bundle_kind, out.take()};
-}
-
-/// Visits a record, or the parts of a bundle from number `from` on. The parts keep the numbers of their originals, by
-/// which users tell records apart, and skip those that a snapshot has.
-void visit_parts(const record& whole, std::uint64_t from, const std::function<void(const record&)>& visit) {
-    if (whole.kind != bundle_kind) {
-        return visit(whole);
-    }
-    record part = whole;
-    for (crdt::byte_reader in(whole.payload); in.remaining() > 0;) {
-        part.number = in.read_fixed64();
-        part.kind = record_kind{static_cast<std::uint32_t>(in.read_fixed64())};
-        const std::size_t bytes = in.read_fixed64();
-        part.payload = in.read_raw(bytes);
-        static_cast<void>(in.read_raw(padding_after(bytes)));
-        if (part.number >= from) {
-            visit(part);
-        }
-    }
 }
 
 /// Collects journal_content::tail: the records that a restarted journal appends again.
@@ -312,8 +278,7 @@ public:
             drop_durable(no_record);
         }
         found.is_tail_contiguous = is_contiguous(found.next);
-        // Copies with new numbers are read after their originals. If only the first ones reached the disk, an old state
-        // would be read last, and would replace a newer one. A bundle is read completely or not at all.
+        // Copies with new numbers are read after their originals, so a torn write must not leave only some of them.
         if (!found.is_tail_contiguous) {
             return found.tail.push_back(make_bundle(records_));
         }

@@ -7,6 +7,7 @@
 #include "../shared_types.hpp"
 #include "keyspace/keyspace_service.hpp"
 #include "keyspace/rendezvous.hpp"
+#include "shard/persistence/recovery.hpp"
 #include "shard/shard.hpp"
 #include "storage/file_io.hpp"
 
@@ -215,6 +216,19 @@ private:
         co_await unstable::raw(*space).serving_copy(0)->request_full_sync(from);
 }
 
+/// Returns the number of the last record with the members and closings of a placed shard.
+[[nodiscard]] net::task<std::uint64_t> find_last_members_record() {
+    std::uint64_t last = 0;
+    const auto visit = [&last](record each) {
+        if (take_tag(each).shard.is_placed() && each.kind == members_record) {
+            last = each.number;
+        }
+    };
+    const std::string root = "/";
+    [[maybe_unused]] const journal_content found = co_await read_journal(root, 1, visit);
+    co_return last;
+}
+
 /// Copies the files of the root directory.
 [[nodiscard]] net::task<> copy_files_to(std::string directory) {
     const std::string root = "/";
@@ -406,6 +420,48 @@ BOOST_AUTO_TEST_CASE(a_copy_that_cannot_write_a_snapshot_does_not_pin_the_journa
     lab.await_in_steps(200ms, [&] { return unstable::raw(lab.space(2)).serving_copy(0) != nullptr; });
     BOOST_TEST(lab.held(2) == 52U);
     BOOST_TEST(before.leq(unstable::raw(lab.space(2)).serving_copy(0)->delta().joined()));
+}
+
+BOOST_AUTO_TEST_CASE(a_copy_keeps_its_promise_if_a_crash_interrupts_the_carrying_of_its_records) {
+    disk_lab lab(2, 2, 1);
+    const auto copy = [&] {
+        return unstable::raw(lab.space(2)).serving_copy(0);
+    };
+    const auto ledger = [&]() -> closing_ledger& {
+        // NOLINTNEXTLINE(cppcoreguidelines-pro-type-const-cast): no real closing runs during a stalled transfer
+        return const_cast<closing_ledger&>(copy()->delta().members().closings());
+    };
+    lab[2].options.tuning.delta.stall_max = lab[2].options.links.silence_max = 10min;
+    lab.settle_shards();
+    BOOST_TEST(lab.write(12));
+    lab.world.clog(lab.machine(1), lab.machine(2));
+    lab.machine(2).here().spawn(receive_shard(&lab.space(2), 1));
+    // Several segments lie between the first ledger and the one with the promise.
+    for (int round = 0; round < 20; ++round) {
+        lab.assign(2, "late" + std::to_string(round), std::string(2000, 'x'));
+    }
+    const codec::closing_id promised{.shared = 50, .number = 50};
+    ledger().promise(lab[2]->self(), {.id = promised});
+    lab.assign(2, "last", "tea");
+
+    net::sim::disk_plan slow;
+    slow.sync = 20ms;
+    lab.world.change_disk(lab.machine(2), slow);
+    const std::uint64_t original = lab.await(2, find_last_members_record());
+    for (int step = 0; lab.await(2, find_last_members_record()) == original; ++step) {
+        BOOST_TEST_REQUIRE(step < 1000);
+        if (step % 10 == 0) {
+            unstable::objects(*lab[2]).edit<text_set>("filler",
+                                                      [](auto set) { set.add(std::string(30'000, 'x')); });
+        }
+    }
+    lab.world.kill(lab.machine(2));
+    lab.world.kill(lab.machine(1));
+    lab.world.run_for(1s);
+    lab.start(2);
+    lab.await_in_steps(200ms, [&] { return copy() != nullptr; });
+    BOOST_TEST((ledger().promised().id == promised));
+    BOOST_TEST(lab.held(2) == 33U);
 }
 
 BOOST_AUTO_TEST_CASE(a_half_filled_copy_does_not_open_without_its_source) {

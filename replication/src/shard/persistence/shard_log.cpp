@@ -16,6 +16,7 @@
 #include "base/options_check.hpp"
 #include "shard/persistence/persistence.hpp"
 #include "shard/persistence/recovery.hpp"
+#include "storage/bundle.hpp"
 #include "storage/file_io.hpp"
 
 #include <fmt/format.h>
@@ -39,9 +40,23 @@ constexpr net::nanoseconds snapshot_pause_min = std::chrono::seconds(1);
 constexpr net::nanoseconds snapshot_pause_max = std::chrono::seconds(15);
 /// The space that a manifest or a snapshot takes beyond its content.
 constexpr std::uint64_t file_overhead_bytes = 8192;
+/// Keeps a bundle of carried records well below the 4 GiB that a record can have.
+constexpr std::uint64_t carried_bytes_max = 1UL << 30;
 
 [[nodiscard]] std::string reserve_path(const std::string& directory) {
     return directory + "/reserve";
+}
+
+/// Appends copies of a shard's records as one bundle. A crash could otherwise leave an old ledger of closings as the
+/// shard's last record, and the shard would forget a promise.
+[[gnu::cold]] void append_copies(journal& to, const std::map<std::uint64_t, kept_record>& originals) {
+    // The copies need new numbers, since those of the originals will be released. Empty bundles reserve them.
+    crdt::byte_writer parts;
+    std::size_t left = originals.size();
+    for (const auto& [number, each] : originals) {
+        append_part(parts, to.last() + 1, each);
+        to.append(bundle_kind, --left == 0 ? parts.bytes() : std::span<const std::byte>());
+    }
 }
 
 } // namespace
@@ -505,8 +520,8 @@ net::task<> shard_log::write_next() {
 
 [[gnu::cold]] net::task<> shard_log::carry_forward() {
     // The records must fit into the backlog, and must be few enough not to cause the next release.
-    const std::size_t bytes_max =
-        std::min<std::uint64_t>(options_.journal.backlog_bytes_max / 2, journal_->bytes() / 4);
+    const std::size_t bytes_max = std::min<std::uint64_t>(
+        {options_.journal.backlog_bytes_max / 2, journal_->bytes() / 4, carried_bytes_max});
     carried_ = carried_records(bytes_max);
     const scope_exit at_end([this] { carried_ = carried_records(); });
     const std::uint64_t overdue = std::exchange(overdue_before_, 0);
@@ -537,9 +552,7 @@ net::task<> shard_log::write_next() {
     }
     const std::uint64_t first = journal_->last() + 1;
     for (const auto& [copy, records] : carried_.copies()) {
-        for (const auto& [number, each] : records.by_number) {
-            journal_->append(each.kind, each.payload);
-        }
+        append_copies(*journal_, records.by_number);
     }
     co_await net::with_deadline(journal_->until_durable(journal_->last()), finish_usual);
     // The pins move only once all copies are durable. Otherwise, a crash after the next release would lose both.
