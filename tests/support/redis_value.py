@@ -35,7 +35,7 @@ def scalar(register, count):
         return None
     text = max((write[0], dot, write[1]) for dot, write in register.items())[2] if register else b"0"
     if re.fullmatch(rb"0|-?[1-9][0-9]{0,18}", text) and -2**63 <= int(text) < 2**63:
-        return b"%d" % max(-2**63, min(int(text) + (count or 0), 2**63 - 1))
+        return b"%d" % (int(text) + (count or 0))
     return text
 
 

@@ -111,6 +111,22 @@ BOOST_AUTO_TEST_CASE(counting_commands_refuse_texts_and_overflows) {
     BOOST_TEST(run({"EXISTS", "new"}) == ":1\r\n");
 }
 
+BOOST_AUTO_TEST_CASE(concurrent_increments_beyond_64_bits_are_read_exactly_and_refuse_further_ones) {
+    bench run;
+    run({"INCRBY", "n", "9223372036854775807"});
+    run.elsewhere("n", [](redis_value::editor& value) { BOOST_TEST(value.count(10)); });
+    BOOST_TEST(run({"DECR", "n"}) == not_an_integer);
+    BOOST_TEST(run({"INCRBY", "n", "0"}) == not_an_integer);
+    BOOST_TEST(run({"GET", "n"}) == "$19\r\n9223372036854775817\r\n");
+    BOOST_TEST(run({"SET", "n", "1"}) == ok);
+    BOOST_TEST(run({"INCR", "n"}) == ":2\r\n");
+
+    run({"HINCRBY", "h", "f", "-9223372036854775808"});
+    run.elsewhere("h", [](redis_value::editor& value) { BOOST_TEST(value.count_field("f", INT64_MIN)); });
+    BOOST_TEST(run({"HINCRBY", "h", "f", "1"}) == "-ERR hash value is not an integer\r\n");
+    BOOST_TEST(run({"HGET", "h", "f"}) == "$21\r\n-18446744073709551616\r\n");
+}
+
 BOOST_AUTO_TEST_CASE(incr_still_works_after_repeated_increments_and_decrements_by_the_maximum) {
     bench run;
     for (int round = 0; round < 5; ++round) {

@@ -398,7 +398,7 @@ BOOST_AUTO_TEST_CASE(trap_map_type_conflict) {
     BOOST_TEST((mine.visible() == redis_value::type::set));
 }
 
-BOOST_AUTO_TEST_CASE(sums_outside_the_64_bit_range_are_reported_as_the_nearest_limit) {
+BOOST_AUTO_TEST_CASE(a_sum_fits_into_64_bits_although_its_counter_does_not) {
     redis_value value;
     set(value, alice, "-2");
     incr(value, alice, INT64_MAX);
@@ -414,7 +414,7 @@ BOOST_AUTO_TEST_CASE(counting_fails_if_the_total_would_overflow) {
     redis_value value;
     incr(value, alice, INT64_MAX);
     incr(value, alice, INT64_MAX);
-    BOOST_TEST(text(value) == std::to_string(INT64_MAX));
+    BOOST_TEST(text(value) == "18446744073709551614");
     const redis_value before = value;
     change(value, alice, [](auto& editor) { BOOST_TEST(!editor.count(INT64_MAX)); });
     BOOST_TEST((value == before));

@@ -1,25 +1,16 @@
 // The writes of commands to ordinary keys.
 #include <resp/commands/command.hpp>
 
-#include <limits>
 #include <string>
 
 namespace resp {
 
 namespace {
 
-/// True if a value may have been clamped: the sum of increments from several peers can exceed 64 bits.
-[[nodiscard]] constexpr bool is_at_end_of_range(std::int64_t value) noexcept {
-    return value == std::numeric_limits<std::int64_t>::max() ||
-           value == std::numeric_limits<std::int64_t>::min();
-}
-
 /// Tries to store only the increment, by `count()`, so that concurrent increments add up. Returns false if the sum must
-/// be stored instead: adding 0 would not create a new value, and a total of increments (this peer's, or that of all
-/// peers) may exceed 64 bits. `read()` returns the scalar.
-[[nodiscard]] bool try_to_count(const increment& step, auto count, auto read) {
-    return (!step.is_new || step.amount != 0) && count() &&
-           (!is_at_end_of_range(step.sum - step.amount) || read().number() == step.sum);
+/// be stored instead: adding 0 would not create a new value, and this peer's total of increments may exceed 64 bits.
+[[nodiscard]] bool try_to_count(const increment& step, auto count) {
+    return (!step.is_new || step.amount != 0) && count();
 }
 
 /// Stores the result of an APPEND, and replies. `owner` is null, or the buffer that holds `text`.
@@ -121,8 +112,7 @@ void call::append(std::string_view before) {
 
 void call::add(const increment& step) {
     keys().edit(arguments[1], [&](redis_value::editor& value) {
-        if (!try_to_count(
-                step, [&] { return value.count(step.amount); }, [&] { return value.value().string(); })) {
+        if (!try_to_count(step, [&] { return value.count(step.amount); })) {
             value.rewrite_string(std::to_string(step.sum), keys().stamp());
         }
     });
@@ -131,9 +121,7 @@ void call::add(const increment& step) {
 void call::add_to_field(const increment& step) {
     const std::string_view name = arguments[2];
     keys().edit(arguments[1], [&](redis_value::editor& value) {
-        if (!try_to_count(
-                step, [&] { return value.count_field(name, step.amount); },
-                [&] { return value.value().field(name); })) {
+        if (!try_to_count(step, [&] { return value.count_field(name, step.amount); })) {
             value.set_field(name, std::to_string(step.sum), keys().stamp());
         }
     });

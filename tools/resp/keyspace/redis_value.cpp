@@ -4,8 +4,9 @@
 
 #include <resp/protocol/protocol.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
-#include <charconv>
 #include <string>
 
 namespace resp {
@@ -19,7 +20,7 @@ constexpr std::uint64_t deadlines_slot = 32;
 
 } // namespace
 
-std::optional<std::int64_t> scalar::number() const noexcept {
+std::optional<crdt::detail::wide_sum> scalar::exact_sum() const noexcept {
     std::int64_t base = 0;
     if (written_ != nullptr) {
         const auto parsed = parse_integer(*written_);
@@ -28,13 +29,21 @@ std::optional<std::int64_t> scalar::number() const noexcept {
         }
         base = *parsed;
     }
-    return counted_ != nullptr ? counted_->value(base) : base;
+    return counted_ != nullptr ? base + counted_->exact_value() : base;
+}
+
+std::optional<std::int64_t> scalar::number() const noexcept {
+    const auto sum = exact_sum();
+    if (!sum || *sum != static_cast<std::int64_t>(*sum)) {
+        return std::nullopt;
+    }
+    return static_cast<std::int64_t>(*sum);
 }
 
 std::string_view scalar::text(digits& room) const noexcept {
     if (counted_ != nullptr && shared() == nullptr) {
-        if (const auto sum = number()) {
-            const char* const end = std::to_chars(room.data(), room.data() + room.size(), *sum).ptr;
+        if (const auto sum = exact_sum()) {
+            const char* const end = fmt::format_to(room.data(), "{}", *sum);
             return {room.data(), static_cast<std::size_t>(end - room.data())};
         }
     }

@@ -60,7 +60,8 @@ inline constexpr std::size_t element_overhead = 32;
 /// A string or a field of a hash: a register and a counter. Valid until the value changes.
 class scalar {
 public:
-    using digits = std::array<char, 24>;
+    /// Room for any sum of 128 bits.
+    using digits = std::array<char, 40>;
 
     /// A string or field that does not exist.
     scalar() = default;
@@ -71,11 +72,12 @@ public:
 
     [[nodiscard]] bool exists() const noexcept { return written_ != nullptr || counted_ != nullptr; }
 
-    /// Returns the sum of the register and the counter, clamped to the range of std::int64_t. A missing register
-    /// counts as 0. Returns nothing if the register is not an integer.
+    /// Returns the sum of the register and the counter. A missing register counts as 0. Returns nothing if the register
+    /// is not an integer, or if concurrent increments have taken the sum beyond 64 bits.
     [[nodiscard]] std::optional<std::int64_t> number() const noexcept;
 
-    /// Returns the value as text. The result points into the register, or into `room` if a sum had to be formatted.
+    /// Returns the value as text, which is exact even beyond 64 bits. The result points into the register, or into
+    /// `room` if a sum had to be formatted.
     [[nodiscard]] std::string_view text(digits& room) const noexcept;
 
     /// The buffer of a large value, which a reply can share; null otherwise. Counters never affect large values.
@@ -84,6 +86,9 @@ public:
     }
 
 private:
+    /// Returns nothing if the register is not an integer.
+    [[nodiscard]] std::optional<crdt::detail::wide_sum> exact_sum() const noexcept;
+
     const crdt::shared_string* written_ = nullptr;
     const crdt::resettable_counter_store* counted_ = nullptr;
 };
