@@ -1,4 +1,6 @@
 // A later release appends members to a struct. Earlier releases must keep them, or reject the write.
+#include <phoenix/crdt/pn_counter.hpp>
+#include <phoenix/crdt/record.hpp>
 #include <phoenix/replication/agents/accept_clients.hpp>
 #include <phoenix/replication/backup.hpp>
 #include <phoenix/replication/client.hpp>
@@ -116,6 +118,94 @@ BOOST_AUTO_TEST_CASE(agent_second_release) {
     BOOST_TEST(lab.value_of(1, last.settings.read()).percent == 20);
     BOOST_TEST(std::ranges::equal(lab.value_of(1, last.audit.read()), std::vector{100, 5}, {},
                                   &wider::feature::percent));
+}
+
+struct narrow_post {
+    crdt::pn_counter likes;
+
+    static constexpr auto fields() { return std::tuple(crdt::field("likes", &narrow_post::likes)); }
+};
+
+struct wide_post {
+    crdt::pn_counter likes;
+    crdt::pn_counter views;
+
+    static constexpr auto fields() {
+        return std::tuple(crdt::field("likes", &wide_post::likes), crdt::field("views", &wide_post::views));
+    }
+};
+
+template <class Post, class Feature>
+void with_posts(schema& kinds) {
+    type_registry types;
+    types.add<crdt::record<Post>>("post");
+    kinds = schema(types);
+    with_agents<Feature>(kinds);
+}
+
+BOOST_AUTO_TEST_CASE(new_members_that_only_old_nodes_have_acknowledged_survive_the_loss_of_their_writer) {
+    using post = crdt::record<wide_post>;
+    const auto view = [](post& state, const crdt::replica_id& writer) {
+        return state.update(&wide_post::views, [&](auto& views) { return views.increment(writer, 7); });
+    };
+    const consistency_level level = consistency_level::all.durable();
+    release_lab lab(with_posts<narrow_post, first::feature>);
+    lab.bootstrap();
+    lab.deploy({3}, with_posts<wide_post, wider::feature>);
+    auto& wide = lab.open<service_state<wider::feature>>(3);
+    lab.apply(3, wide.profile.set(wider::feature{true, 20}, level));
+    lab.apply(3, lab.at(3).keep<object<post>>(lab.node(3).open<post>("news")).update(view, level));
+    lab.black_out();
+    lab.world.run_for(1s);
+    for (const node_id id : {node_id(1), node_id(2)}) {
+        lab.at(id).declare = with_posts<wide_post, wider::feature>;
+        lab.world.start(lab.machine(id));
+    }
+    lab.world.run_for(15s);
+    BOOST_TEST(lab.value_of(1, lab.open<service_state<wider::feature>>(1).profile.read()).percent == 20);
+    BOOST_TEST((*lab.node(1).open<post>("news"))->views.value() == 7);
+}
+
+struct narrow_worker {
+    field<int> load{policy::crdt};
+};
+
+struct wide_worker {
+    field<int> load{policy::crdt};
+    field<int> limit{policy::crdt};
+    field<counter> visits{policy::crdt};
+};
+
+BOOST_AUTO_TEST_CASE(an_old_node_acknowledges_a_field_that_its_agents_lack_only_if_it_stores_it) {
+    const call_options everywhere(consistency_level::all.durable(), 30s);
+    testing::any_state_lab lab(2, [](schema& kinds) { kinds.add<narrow_worker>("worker"); });
+    lab.at(2).declare = [](schema& kinds) {
+        kinds.add<wide_worker>("worker");
+    };
+    // Node 2 opens without having heard of node 1, so the fields are not disputed yet.
+    for (testing::test_node& each : lab.nodes()) {
+        each.options.life.starts_leniently = true;
+    }
+    lab.partition({2});
+    lab.world.run_for(15s);
+    auto& wide = lab.open<wide_worker>(2);
+    const auto visit = [](auto visits) {
+        visits.increment();
+    };
+    const auto known_type = lab.spawn(lab.at(2), wide.limit.set(5, everywhere));
+    const auto new_type = lab.spawn(lab.at(2), wide.visits.update(visit, everywhere));
+    lab.world.run_for(100ms);
+    lab.heal();
+    BOOST_TEST(to_string(lab.await(known_type)) == "ok");
+    BOOST_TEST(says(to_string(lab.await(new_type)), {"rejected", "node 1 does not know this type"}));
+    BOOST_TEST(says(lab.text_of(2, wide.limit.set(6)), {"rejected", "node 1 does not declare it"}));
+
+    lab.black_out();
+    lab.world.run_for(1s);
+    lab.at(1).declare = lab.at(2).declare;
+    lab.world.start(lab.machine(1));
+    lab.world.run_for(15s);
+    BOOST_TEST(lab.value_of(1, lab.open<wide_worker>(1).limit.read()) == 5);
 }
 
 template <class Feature>
