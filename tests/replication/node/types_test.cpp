@@ -4,6 +4,7 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/replication/unstable.hpp>
 
+#include "../../support/test_cluster.hpp"
 #include "../shard/store/tally.hpp"
 #include "node_lab.hpp"
 
@@ -306,6 +307,43 @@ BOOST_AUTO_TEST_CASE(a_type_can_be_downgraded) {
 
 BOOST_AUTO_TEST_CASE(a_node_that_has_skipped_a_type_acknowledges_updates_of_other_types) {
     on_each_driver(write_a_new_type_before_linking);
+}
+
+BOOST_AUTO_TEST_CASE(a_newcomer_whose_type_was_skipped_gets_its_transfer_once_a_peer_is_upgraded) {
+    using namespace std::chrono_literals;
+    test_cluster cluster;
+    for (test_node& each : cluster.add_mesh(2)) {
+        each.types = only_counters();
+        each.options.directory = "/";
+        each.options.tuning.delta.buffer_batches_max = 2;
+    }
+    cluster.settle();
+    // The logs lose the first of these batches, so a newcomer needs a transfer.
+    for (int visit = 0; visit < 5; ++visit) {
+        unstable::objects(*cluster[1]).edit<counter>("visits", [](auto count) { count.increment(1); });
+        cluster.world.run_for(1s);
+    }
+
+    test_node& newcomer = cluster.add();
+    newcomer.types = only_counters();
+    newcomer.types.add<names>("names");
+    cluster.await([&] { return newcomer.has_objects(); });
+    unstable::objects(*newcomer).edit<names>("guests", [](auto set) { set.add("ann"); });
+    cluster.world.run_for(5min);
+    BOOST_TEST(newcomer->is_loading());
+    BOOST_TEST(newcomer.has_event("transfer_incomplete"));
+
+    for (const std::size_t number : {1U, 2U}) {
+        test_node& upgraded = cluster[number];
+        upgraded.types = newcomer.types;
+        cluster.restart(upgraded, net::sim::ending::stopped);
+        cluster.world.run_for(1min);
+        for (const test_node* const each : {&upgraded, &newcomer}) {
+            BOOST_TEST(!(*each)->is_loading());
+            BOOST_TEST((*each)->open<counter>("visits")->value() == 5);
+            BOOST_TEST((*each)->open<names>("guests")->contains("ann"));
+        }
+    }
 }
 
 BOOST_AUTO_TEST_SUITE_END()
