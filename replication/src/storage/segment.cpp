@@ -12,7 +12,7 @@ namespace phoenix::replication {
 
 namespace {
 
-constexpr std::uint32_t format = 9;
+constexpr std::uint32_t format = 10;
 constexpr std::size_t alignment = 8;
 
 /// The payload of a segment's first record.
