@@ -142,32 +142,23 @@ bool shard_replica::may_finish_loading() {
     if (is_intact() && (space_.awaited.empty() || is_late)) {
         return true;
     }
-    return quorum_->may_open(is_late) &&
-           (space_.options.is_cache || is_whole() || has_whole_peer() || may_begin_anew());
-}
-
-bool shard_replica::may_begin_anew() {
-    // With a Raft-managed list, the census has heard only the holders, and these may all have lost their memory. But a
-    // majority has stored the record before the shard confirmed anything, and the answers must overlap that majority.
-    std::vector<node_id> heard;
-    std::ranges::set_difference(space_.shared.members, space_.unreachable, std::back_inserter(heard));
-    return find_keeper() == 0 && space_.shared.node.members->find_sole_holders(heard).empty() &&
-           quorum_->has_heard_all_peers();
+    return quorum_->may_open(is_late) && (space_.options.is_cache || keeper_.sees_whole_copy() ||
+                                          (keeper_.knows_no_keeper() && quorum_->has_heard_all_peers()));
 }
 
 bool shard_replica::is_remembered() {
     // A node that is alone has nobody to tell, and makes no entry that could hide an earlier one.
-    return space_.options.is_cache || std::get<filled>(life_).may_replace_lost_copy ||
-           quorum_->may_any_confirm() || is_entry_stored();
+    return space_.options.is_cache || keeper_.may_replace_lost_copy() || quorum_->may_any_confirm() ||
+           keeper_.is_entry_stored();
 }
 
 shard_quorum::tally shard_replica::count_write(std::span<const node_id> acknowledged,
                                                std::size_t copies) const {
     shard_quorum::tally found = quorum_->count_write(acknowledged, copies);
     // The entry cannot come before all members have announced. This node may have been emptied without knowing it, so
-    // half of the members, as in may_begin_anew(), could be this node and others that never had the earlier entry.
-    const filled* const own = std::get_if<filled>(&life_);
-    if (own != nullptr && own->lacks_entry && copies > 0 && space_.shared.members.size() > 1) [[unlikely]] {
+    // the half of the members that shard_keeper::knows_no_keeper() asks for could be this node and others that never
+    // had the earlier entry.
+    if (keeper_.lacks_entry() && copies > 0 && space_.shared.members.size() > 1) [[unlikely]] {
         std::vector<node_id> missing;
         std::ranges::set_union(found.missing, space_.unreachable, std::back_inserter(missing));
         found.missing = std::move(missing);
@@ -176,104 +167,23 @@ shard_quorum::tally shard_replica::count_write(std::span<const node_id> acknowle
     return found;
 }
 
-bool shard_replica::is_entry_stored() {
-    filled& own = std::get<filled>(life_);
-    if (!own.is_whole || !space_.record.is_keeper(number_, space_.shared.self.node)) {
-        return false;
-    }
-    own.entry_question = own.entry_question != 0 ? own.entry_question : space_.ask();
-    // The whole copy stands for this node's own entry, which a restart would make again.
-    const auto has_stored = [&](node_id node) {
-        return node == space_.shared.self.node || std::ranges::any_of(peers_, [&](const auto& each) {
-                   return each.second.node == node &&
-                          space_.links.at(each.first).stored >= own.entry_question;
-               });
-    };
-    return 2 * std::ranges::count_if(space_.shared.members, has_stored) > std::ssize(space_.shared.members);
-}
-
-node_id shard_replica::find_keeper() const {
-    const service_state& shared = space_.shared;
-    // Until a restore is complete, the backup replaces a lost copy.
-    if (space_.options.is_cache || shared.node.reads_backup()) {
-        return 0;
-    }
-    // No other member could accept the loss of an only member. It starts only from an intact or repaired directory.
-    const bool is_alone = shared.members.size() == 1 && shared.members.front() == shared.self.node;
-    return space_.record.find_keeper(number_, is_alone && !is_damaged() ? shared.self.node : node_id());
-}
-
-bool shard_replica::has_whole_peer() const noexcept {
-    return std::ranges::any_of(peers_, [](const auto& each) { return each.second.theirs.is_whole; });
-}
-
-bool shard_replica::is_damaged() const noexcept {
-    return copy_ != nullptr && copy_->data().has_disk() && copy_->data().disk()->is_damaged();
-}
-
-bool shard_replica::is_whole() const noexcept {
-    const filled* const own = std::get_if<filled>(&life_);
-    return own != nullptr && own->is_whole;
-}
-
 node_id shard_replica::lost_with() const {
-    // An entry can overtake the announcement of its copy, by way of a third node.
-    const auto may_announce = [this](const auto& each) {
-        const keyspace_link& link = space_.links.at(each.first);
-        return each.second.node == missed_ && link.view != 0 && link.answer < missed_question_;
-    };
-    const bool is_lost = missed_ != 0 && stage() != copy_stage::loaded && servers_.empty() &&
-                         std::ranges::none_of(peers_, may_announce) && absent_holders().empty();
-    return is_lost ? missed_ : node_id();
+    const node_id missed = keeper_.missed_keeper();
+    const bool is_lost =
+        missed != 0 && stage() != copy_stage::loaded && servers_.empty() && absent_holders().empty();
+    return is_lost ? missed : node_id();
 }
 
-void shard_replica::update_wholeness(net::monotonic_time now) {
-    if (is<filled>() && std::get<filled>(life_).may_replace_lost_copy && !has_whole_peer() &&
-        find_keeper() != 0) {
+void shard_replica::update_keeper(net::monotonic_time now) {
+    if (keeper_.replaces_lost_copy()) {
         close(now);
     }
     if (stage() == copy_stage::loaded) {
-        filled& own = std::get<filled>(life_);
-        own.may_replace_lost_copy =
-            own.may_replace_lost_copy && (space_.shared.members.size() == 1 || !space_.unreachable.empty());
-        // The first whole copy must be on its disk, or a crash would pass for a loss. Later ones need only be open: a
-        // former replica never confirms, and may be all that is left.
-        persistence* const disk = copy_->data().disk();
-        if (disk != nullptr && !own.may_replace_lost_copy) {
-            disk->confirm_filled();
-        }
-        if (!own.is_whole && !own.opening && disk != nullptr && disk->is_filled()) {
-            own.opening = disk->save();
-        }
-        const bool is_stored = disk == nullptr || (own.opening && disk->has_saved(*own.opening));
-        own.is_whole = own.is_whole || (!own.may_replace_lost_copy && (is_stored || find_keeper() != 0));
+        keeper_.advance();
         has_reported_loss_ = false;
     }
-}
-
-void shard_replica::update_record() {
-    // A fenced process would undo the entries of its successor.
-    if (space_.shared.node.is_fenced()) {
-        return;
-    }
-    const auto has_taken_over = [this](const auto& each) {
-        const shard_peer& peer = each.second;
-        return peer.theirs.is_whole && peer.is_loaded_replica() &&
-               space_.record.is_keeper(number_, peer.node);
-    };
-    // A damaged copy may have been whole, and the same damage may have erased the record.
-    if (!space_.options.is_cache && (is_whole() || is_damaged())) {
-        space_.is_record_due = space_.record.set_own(number_, true) || space_.is_record_due;
-    } else if (is<no_copy>() && space_.shared.has_started && std::ranges::any_of(peers_, has_taken_over)) {
-        space_.is_record_due = space_.record.set_own(number_, false) || space_.is_record_due;
-    }
-}
-
-void shard_replica::watch_for_loss() {
-    const node_id missed = is_whole() || has_whole_peer() ? node_id() : find_keeper();
-    if (std::exchange(missed_, missed) != missed && missed != 0) {
-        missed_question_ = space_.ask();
-    }
+    keeper_.update_entry(is<no_copy>());
+    keeper_.watch_for_loss();
     if (const node_id node = is_replica_ && !has_reported_loss_ ? lost_with() : node_id()) {
         has_reported_loss_ = true;
         log(net::log_level::error, "shard_lost", "this copy stays closed; " + advice_on_loss(node));
@@ -281,7 +191,7 @@ void shard_replica::watch_for_loss() {
 }
 
 bool shard_replica::is_intact() const {
-    return std::get<filled>(life_).was_open && quorum_->is_counted(space_.shared.self.node);
+    return std::get<filled>(life_).opened != opening::none && quorum_->is_counted(space_.shared.self.node);
 }
 
 // --- Input.
@@ -335,7 +245,7 @@ void shard_replica::receive(net::monotonic_time now, link_id link, const codec::
         quorum_->restart();
     }
     // A newcomer begins empty, and loads from this copy. One with data shows that this node has lost an earlier copy.
-    if (is<filled>() && std::get<filled>(life_).has_opened_alone && before == copy_stage::absent &&
+    if (is<filled>() && std::get<filled>(life_).opened == opening::alone && before == copy_stage::absent &&
         peers_.at(link).has_data()) {
         close(now);
     }
@@ -397,10 +307,8 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
         }
     }
     // A sync causes no review.
-    if (needs_review_ || (!is_whole() && !peers_.empty() && counts_here())) {
-        update_wholeness(now);
-        update_record();
-        watch_for_loss();
+    if (needs_review_ || (!keeper_.is_whole() && !peers_.empty() && counts_here())) {
+        update_keeper(now);
     }
     net::monotonic_time due = net::no_deadline;
     if (copy_ != nullptr) {
@@ -420,7 +328,7 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
         due = std::min(due, space_.shared.next_move);
     }
     const codec::announced_copy before = std::exchange(announced_, describe());
-    announced_.is_whole = is_whole();
+    announced_.is_whole = keeper_.is_whole();
     const bool has_changed = before != announced_;
     if (std::exchange(needs_review_, has_changed) || has_changed) {
         announce(outgoing);
@@ -441,12 +349,13 @@ void shard_replica::advance(net::monotonic_time now, bool is_in_use) {
         const std::uint64_t changes = copy_->members().changes().count();
         quorum_->advance(now, is_remembered());
         has_new_standing_ = copy_->members().changes().count() != changes;
-        bool& is_alone = std::get<filled>(life_).has_opened_alone;
-        is_alone = is_alone && quorum_->counted().size() <= 1;
+        if (opening& opened = std::get<filled>(life_).opened;
+            opened == opening::alone && quorum_->counted().size() > 1) {
+            opened = opening::usual;
+        }
     }
-    if (filled* const own = std::get_if<filled>(&life_);
-        own != nullptr && own->lacks_entry && is_entry_stored()) {
-        own->lacks_entry = false;
+    if (keeper_.lacks_entry() && keeper_.is_entry_stored()) {
+        keeper_.confirm_entry();
         has_new_standing_ = true;
     }
     if (is_replica_ && role() == shard_role::loading && load_deadline_ <= now && !has_warned_ &&
@@ -476,11 +385,8 @@ void shard_replica::host(net::monotonic_time now, std::unique_ptr<placed_shard> 
     PHOENIX_ASSERT(is<no_copy>(), "a node has one copy of a shard, also on its disk", number_, life_.index());
     incarnation_ = placed->data.self().incarnation;
     placed->data.set_cache(space_.options.is_cache);
-    if (persistence* const disk = placed->data.disk()) {
-        // A restart takes a filled copy for a whole one, so filled::may_replace_lost_copy must be ruled out first.
-        disk->withhold_filled();
-    }
     copy_ = std::make_shared<shard_copy>(space_, std::move(placed), static_cast<shard_host&>(*this));
+    keeper_.begin_copy(copy_->data().disk());
     identity_ = identity_watch(ack_options().repeat_interval);
     quorum_.emplace(space_, number_, *copy_, peers_, replicas_);
     life_ = filling{};
@@ -491,7 +397,10 @@ void shard_replica::host(net::monotonic_time now, std::unique_ptr<placed_shard> 
 void shard_replica::restore(net::monotonic_time now, std::unique_ptr<placed_shard> placed) {
     host(now, std::move(placed));
     const bool was_open = copy_->data().disk()->is_filled();
-    life_ = filled{.was_open = was_open, .is_whole = was_open};
+    if (was_open) {
+        keeper_.inherit_wholeness();
+    }
+    life_ = filled{.opened = was_open ? opening::usual : opening::none};
     restored_ = copy_->data().delta().joined();
 }
 
@@ -536,7 +445,8 @@ void shard_replica::overtake(std::uint64_t highest) {
 
 void shard_replica::close(net::monotonic_time now) {
     if (filled* const own = std::get_if<filled>(&life_)) {
-        own->was_open = own->has_opened_alone = own->may_replace_lost_copy = false;
+        own->opened = opening::none;
+        keeper_.closed();
     }
     if (!copy_->data().is_stopping()) {
         copy_->data().suspend();
@@ -575,9 +485,11 @@ void shard_replica::advance_filling(net::monotonic_time now) {
         }
     }
     if (from->has && from->has->leq(progress.joined())) {
-        const bool is_from_whole = peers_.at(from->link).theirs.is_whole;
+        if (peers_.at(from->link).theirs.is_whole) {
+            keeper_.inherit_wholeness();
+        }
         release_source();
-        life_ = filled{.is_whole = is_from_whole};
+        life_ = filled{};
     }
 }
 
@@ -638,17 +550,16 @@ void shard_replica::end_loading() {
                    "a copy opens only after it has heard the other copies", number_, life_.index());
     filled& own = std::get<filled>(life_);
     ++space_.counters.loaded;
-    if (!own.was_open) {
-        own.has_opened_alone = space_.shared.members.size() == 1;
-        own.may_replace_lost_copy = own.has_opened_alone && !own.is_whole && !space_.options.is_cache;
-        own.lacks_entry = own.may_replace_lost_copy;
+    if (own.opened == opening::none) {
+        const bool is_alone = space_.shared.members.size() == 1;
+        own.opened = is_alone ? opening::alone : opening::usual;
+        keeper_.opened(is_alone);
         if (quorum_->has_given_up()) {
             ++space_.counters.opened_without_evidence;
             log(net::log_level::warning, "shard_opened_without_evidence",
                 "this cache goes on without holders that may have more data");
         }
     }
-    own.was_open = true;
     // An earlier copy may have fed one of these nodes, and have lost its row in a crash. A closing without that node
     // would leave it with data that all others refuse.
     for (const node_id node : absent_holders()) {
@@ -730,6 +641,7 @@ void shard_replica::drop_copy(net::monotonic_time now) {
     close_channels(now);
     is_removal_due_ = false;
     restored_.reset();
+    keeper_.end_copy();
     quorum_.reset();
     std::exchange(copy_, nullptr)->drop();
     ++space_.counters.dropped;
@@ -1108,10 +1020,11 @@ void shard_replica::check() const noexcept {
                    "the copy and its quorum exist in the stages filling and filled", number_, life_.index());
     PHOENIX_ASSERT(!restored_ || is<filled>(), "a restored copy needs no source", number_, life_.index());
     if (const filled* const own = std::get_if<filled>(&life_)) {
-        PHOENIX_ASSERT(own->was_open || (!own->has_opened_alone && !own->may_replace_lost_copy),
+        PHOENIX_ASSERT(own->opened != opening::none || !keeper_.may_replace_lost_copy(),
                        "closing a copy forgets how it had opened", number_);
-        PHOENIX_ASSERT(!own->is_whole || !own->may_replace_lost_copy,
-                       "a copy is not whole while it may hide a lost one", number_);
+    } else {
+        PHOENIX_ASSERT(!keeper_.is_whole() && !keeper_.lacks_entry(),
+                       "only a filled copy is whole, or has opened", number_, life_.index());
     }
     PHOENIX_ASSERT(!is_departing() || !is_replica_, "only a former replica hands over", number_);
     PHOENIX_ASSERT(copy_ == nullptr || !is<filling>() || copy_->channels().size() <= 1,

@@ -15,6 +15,7 @@
 #include "cluster/identity_watch.hpp"
 #include "keyspace/service_state.hpp"
 #include "keyspace/shard_copy.hpp"
+#include "keyspace/shard_keeper.hpp"
 #include "keyspace/shard_peer.hpp"
 #include "keyspace/shard_quorum.hpp"
 
@@ -55,6 +56,7 @@ public:
 
     /// Destroys the copy, since its node is about to be destroyed.
     void detach() noexcept {
+        keeper_.end_copy();
         quorum_.reset();
         copy_.reset();
     }
@@ -158,22 +160,15 @@ private:
         std::optional<source> from = {};
     };
 
+    //   none  -> alone, usual   the copy opens; or `usual` at once, if it was open before a restart
+    //   alone -> usual          a second copy is counted
+    //   any   -> none           close()
+    enum class opening : std::uint8_t { none, alone, usual };
+
     /// The copy has channels to all other copies. It is loading or open, as its shard says.
     struct filled {
-        /// True if the copy has been open, also before a restart, and has not been closed since.
-        bool was_open = false;
-        /// True if the copy has opened while this node knew no other, and no other copy is counted yet.
-        bool has_opened_alone = false;
-        /// True from such an opening until all other members have announced whether there was an earlier copy.
-        bool may_replace_lost_copy = false;
-        /// True from such an opening until is_entry_stored(). The copy confirms writes only while its node is alone.
-        bool lacks_entry = false;
-        /// See whole_copies.hpp.
-        bool is_whole = false;
-        /// The question that has followed this copy's entry in the record of whole copies; 0 until it is needed.
-        std::uint64_t entry_question = 0;
-        /// The position from which on the disk shows that the copy has been open.
-        std::optional<persistence::position> opening = {};
+        /// How the copy has opened: `alone` if this node knew no other.
+        opening opened = opening::none;
         /// Set while the copy refuses writes, because this node is about to drop it.
         std::optional<replication::detail::shard::departure_state> departure = {};
     };
@@ -189,7 +184,6 @@ private:
     /// Null unless a source is filling the copy.
     [[nodiscard]] const source* find_source() const noexcept;
     [[nodiscard]] bool is_departing() const noexcept;
-    [[nodiscard]] bool is_whole() const noexcept;
     /// Precondition: this node has a copy.
     [[nodiscard]] bool is_responsible() const noexcept;
 
@@ -228,16 +222,8 @@ private:
     [[nodiscard]] bool is_review_due() const;
     /// True if the copy is counted, and has been open before. It then has all writes that it has confirmed.
     [[nodiscard]] bool is_intact() const;
-    /// True if the shard is known to have no keeper (whole_copies.hpp).
-    [[nodiscard]] bool may_begin_anew();
-    /// True if a later may_begin_anew() on any node would find a keeper. Precondition: the copy is open.
+    /// True if any node that wanted to begin the shard anew would find a keeper. Precondition: the copy is open.
     [[nodiscard]] bool is_remembered();
-    /// True if a majority has stored that this node is a keeper. Precondition: the copy is filled.
-    [[nodiscard]] bool is_entry_stored();
-    /// Returns a keeper whose copy no empty one may replace; 0 if there is none.
-    [[nodiscard]] node_id find_keeper() const;
-    [[nodiscard]] bool has_whole_peer() const noexcept;
-    [[nodiscard]] bool is_damaged() const noexcept;
     [[nodiscard]] bool has_restored_batches(link_id link) const;
     /// Clears `restored_` if it is no longer needed. Precondition: the copy is open.
     void forget_restored_batches();
@@ -245,9 +231,7 @@ private:
     void close(net::monotonic_time now);
     void end_loading();
     void warn_of_absent_holders();
-    void update_wholeness(net::monotonic_time now);
-    void update_record();
-    void watch_for_loss();
+    void update_keeper(net::monotonic_time now);
     void advance_filling(net::monotonic_time now);
     [[nodiscard]] std::optional<link_id> choose_source() const;
     void release_source() noexcept;
@@ -278,9 +262,7 @@ private:
     bool is_replica_ = false;
     shard_peers peers_;
     std::set<link_id> servers_;
-    /// A keeper, while no whole copy is in sight, and the question that has followed this finding; otherwise 0.
-    node_id missed_ = 0;
-    std::uint64_t missed_question_ = 0;
+    shard_keeper keeper_{space_, number_, peers_};
     /// The result of describe() at the last announce().
     codec::announced_copy announced_;
     bool needs_review_ = true;
@@ -296,7 +278,8 @@ private:
     //   erasing -> no_copy    the drop is durable; at once without a disk
     //
     // Peers see a `filling` copy as codec::copy_stage::empty, and a `filled` one as `loading` or `loaded` (open). A filled
-    // copy need not have objects. Its `standing` in the quorums is independent of all this.
+    // copy need not have objects. Its `standing` in the quorums, and its wholeness (shard_keeper.hpp), have stages of
+    // their own.
     std::variant<no_copy, filling, filled, erasing> life_;
     /// Exists in the stages `filling` and `filled`, until detach(). Shared with its task, once `is_running_`.
     std::shared_ptr<shard_copy> copy_;
