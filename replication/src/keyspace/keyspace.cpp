@@ -542,9 +542,9 @@ keyspace_status keyspace::status() const {
 }
 
 shard_status keyspace::status(std::uint32_t shard) const {
-    const detail::shard_replica& replica = space_.shard(shard);
-    shard_status now = replica.status();
-    now.holders = space_.shared().node.loop != nullptr ? replica.holders() : std::vector<node_id>();
+    shard_status now = space_.status(shard);
+    now.holders =
+        space_.shared().node.loop != nullptr ? space_.shard(shard).holders() : std::vector<node_id>();
     return now;
 }
 

@@ -3,6 +3,7 @@
 #include <phoenix/config.hpp>
 
 #include "keyspace/rendezvous.hpp"
+#include "keyspace/replica_report.hpp"
 #include "keyspace/request_actions.hpp"
 
 #include <fmt/format.h>
@@ -549,10 +550,20 @@ keyspace_status keyspace_machine::status() const {
                         .awaited = space_.awaited,
                         .counters = space_.counters};
     for (const slot& each : slots_) {
-        each.shard.add_status(now);
+        add_shard_status(space_, each.shard, now);
     }
     std::ranges::sort(now.awaited_holders);
     return now;
+}
+
+shard_status keyspace_machine::status(std::uint32_t number) const {
+    return status_of(space_, shard(number));
+}
+
+void keyspace_machine::add_convergence(convergence_status& sum) const {
+    for (const slot& each : slots_) {
+        add_shard_convergence(space_, each.shard, sum);
+    }
 }
 
 } // namespace phoenix::replication::detail

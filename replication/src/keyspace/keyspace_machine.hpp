@@ -85,6 +85,10 @@ public:
     [[nodiscard]] const shard_replica& shard(std::uint32_t number) const { return slots_.at(number).shard; }
 
     [[nodiscard]] keyspace_status status() const;
+    /// Leaves shard_status::holders empty.
+    [[nodiscard]] shard_status status(std::uint32_t number) const;
+    /// Adds all shards to the rows, objects and shards in the status of the node.
+    void add_convergence(convergence_status& sum) const;
 
 private:
     struct slot {

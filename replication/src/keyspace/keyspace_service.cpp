@@ -435,7 +435,7 @@ void keyspace_service::visit_shards(
         const auto skipped = static_cast<std::uint32_t>(std::min<std::size_t>(first, layout.shards));
         first -= skipped;
         for (std::uint32_t number = skipped; number < layout.shards && count > 0; ++number, --count) {
-            visit(layout, number, space.machine.shard(number).status());
+            visit(layout, number, space.machine.status(number));
         }
     }
 }
@@ -444,9 +444,7 @@ void keyspace_service::add_status(node_status& status) const {
     for (const auto& [id, space] : parts_->spaces) {
         status.keyspaces.push_back(space.machine.status());
         status.convergence.repaired += status.keyspaces.back().counters.repaired_objects;
-        for (std::uint32_t number = 0; number < space.machine.options().shards; ++number) {
-            space.machine.shard(number).add_convergence(status.convergence);
-        }
+        space.machine.add_convergence(status.convergence);
     }
     std::ranges::sort(status.keyspaces, {}, &keyspace_status::name);
 }

@@ -16,6 +16,16 @@ namespace phoenix::replication::detail {
 static_assert(outer_frame_overhead >= codec::envelope_overhead_bytes);
 static_assert(outer_frame_overhead >= shard_inspection::overhead_bytes);
 
+void add_counters(const gc_status& gc, const convergence_status& convergence,
+                  keyspace_counters& sum) noexcept {
+    sum.collected_objects += gc.collected_objects;
+    sum.expired_objects += gc.expired_objects;
+    sum.repaired_objects += convergence.repaired;
+    sum.early_collections += gc.early_collections;
+    sum.early_expirations += gc.early_expirations;
+    sum.late_renewals += gc.late_renewals;
+}
+
 shard_copy::shard_copy(keyspace_state& space, std::unique_ptr<placed_shard> placed, shard_host& host)
     : space_(space), number_(placed->id.number), placed_(std::move(placed)), protocols_{&exchange_} {
     placed_->set_host(&host);

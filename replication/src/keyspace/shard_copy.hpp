@@ -19,6 +19,10 @@
 
 namespace phoenix::replication::detail {
 
+/// Adds the counters of one copy to those of its keyspace.
+void add_counters(const gc_status& gc, const convergence_status& convergence,
+                  keyspace_counters& sum) noexcept;
+
 class shard_copy {
 public:
     struct channel {

@@ -9,26 +9,12 @@
 
 #include <algorithm>
 #include <iterator>
-#include <set>
 #include <tuple>
 #include <utility>
 
 namespace phoenix::replication::detail {
 
 using codec::copy_stage;
-
-namespace {
-
-void add_counters(const shard_status& copy, keyspace_counters& sum) noexcept {
-    sum.collected_objects += copy.gc.collected_objects;
-    sum.expired_objects += copy.gc.expired_objects;
-    sum.repaired_objects += copy.convergence.repaired;
-    sum.early_collections += copy.gc.early_collections;
-    sum.early_expirations += copy.gc.early_expirations;
-    sum.late_renewals += copy.gc.late_renewals;
-}
-
-} // namespace
 
 // --- When a copy may serve.
 //
@@ -637,7 +623,7 @@ void shard_replica::drop_copy(net::monotonic_time now) {
         life_ = no_copy{};
     }
     log(net::log_level::debug, "shard_dropped", "the replicas have everything, so this node frees its copy");
-    add_counters(status(), space_.counters);
+    add_counters(copy_->data().collector().status(now), copy_->data().repairs().status(), space_.counters);
     close_channels(now);
     is_removal_due_ = false;
     restored_.reset();
@@ -837,21 +823,6 @@ std::vector<node_id> shard_replica::absent_holders() const {
     return absent;
 }
 
-std::vector<node_id> shard_replica::missing_copies() const {
-    std::vector<node_id> missing;
-    std::ranges::set_union(replicas_, quorum_ ? quorum_->counted() : std::vector<node_id>(),
-                           std::back_inserter(missing));
-    if (stage() == copy_stage::loaded) {
-        std::erase(missing, space_.shared.self.node);
-    }
-    // The servers include all open replicas. A former replica that is counted has a channel to this copy.
-    for (const link_id link : servers_) {
-        std::erase(missing, peers_.at(link).node);
-    }
-    std::erase_if(missing, [this](node_id node) { return quorum_ && quorum_->is_open(node); });
-    return missing;
-}
-
 shard_role shard_replica::role() const noexcept {
     if (is_replica_) {
         return counts_here() && quorum_->may_confirm(space_.shared.self.node) ? shard_role::holding
@@ -885,103 +856,6 @@ bool shard_replica::has_loaded_peer() const noexcept {
     return std::ranges::any_of(peers_, [](const auto& each) { return each.second.is_loaded_replica(); });
 }
 
-shard_status shard_replica::status() const {
-    shard_status now{.role = role(),
-                     .replicas = replicas_,
-                     .objects = copy_ != nullptr ? copy_->data().objects().size() : 0,
-                     .missing = missing_copies(),
-                     .lost_with = lost_with()};
-    if (copy_ != nullptr) {
-        replication::detail::shard& data = copy_->data();
-        now.is_idle = counts_here() && data.progress().is_asleep() && data.repairs().is_asleep();
-        now.gc = data.collection();
-        now.convergence = data.convergence();
-    }
-    return now;
-}
-
-void shard_replica::add_status(keyspace_status& sum) const {
-    sum.degraded += missing_copies().empty() ? 0 : 1;
-    sum.unavailable += serves() || !servers_.empty() ? 0 : 1;
-    if (!is_replica_ && copy_ == nullptr) {
-        return;
-    }
-    const shard_status own = status();
-    sum.loading += own.role == shard_role::loading ? 1 : 0;
-    sum.holding += own.role == shard_role::holding ? 1 : 0;
-    sum.leaving += own.role == shard_role::leaving ? 1 : 0;
-    const std::vector<node_id> awaited = own.role != shard_role::loading ? std::vector<node_id>()
-                                         : own.lost_with != 0            ? std::vector{own.lost_with}
-                                                                         : absent_holders();
-    for (const node_id node : awaited) {
-        if (std::ranges::count(sum.awaited_holders, node) == 0) {
-            sum.awaited_holders.push_back(node);
-        }
-    }
-    sum.objects += own.objects;
-    sum.idle += own.is_idle ? 1 : 0;
-    sum.differing +=
-        std::ranges::count(own.convergence.peers, agreement::different, &peer_convergence::state) > 0 ? 1 : 0;
-    sum.removed_objects += own.gc.removed_objects;
-    sum.pinned_bytes += own.gc.pinned_bytes;
-    add_counters(own, sum.counters);
-    if (find_source() != nullptr && copy_ != nullptr) {
-        sum.moves.push_back(describe_move());
-    }
-    std::set<node_id> blockers(own.gc.absent.begin(), own.gc.absent.end());
-    blockers.insert(own.gc.fold_blocked_by);
-    // Every collection waits for a moment.
-    if (own.gc.waiting > space_.shared.node.shard.gc.interval) {
-        blockers.insert(own.gc.blocked_by);
-    }
-    blockers.erase(node_id());
-    for (const node_id node : blockers) {
-        ++sum.blocked_by[node];
-    }
-}
-
-void shard_replica::add_convergence(convergence_status& sum) const {
-    const auto add = [&sum](node_id node, const peer_convergence& found) {
-        for (peer_convergence& row : sum.peers) {
-            if (row.peer.node == node) {
-                row.add(found);
-            }
-        }
-    };
-    if (copy_ != nullptr) {
-        const convergence_status own = copy_->data().repairs().status();
-        sum.objects += own.objects;
-        for (const peer_convergence& row : own.peers) {
-            add(row.peer.node, row);
-        }
-    }
-    // A replica that this node cannot reach counts against itself, but not against the replicas that miss it, too.
-    const auto reachable = std::ranges::count_if(
-        replicas_, [this](node_id node) { return !std::ranges::binary_search(space_.unreachable, node); });
-    const auto reports_equal = [&](node_id node) {
-        // The successor of a fenced process has the later link.
-        const auto latest = std::find_if(peers_.rbegin(), peers_.rend(),
-                                         [node](const auto& each) { return each.second.node == node; });
-        return latest != peers_.rend() && latest->second.is_loaded_replica() &&
-               latest->second.theirs.equal_replicas + 1 >= reachable;
-    };
-    const bool has_started = space_.shared.has_started;
-    bool has_converged = has_started && !replicas_.empty() && (!is_replica_ || counts_here());
-    for (const node_id node : replicas_) {
-        if (node != space_.shared.self.node && !(is_replica_ ? is_equal_to(node) : reports_equal(node))) {
-            add(node, {});
-            has_converged = false;
-        }
-    }
-    // Unless both nodes have the same member list, this node does not know which shards the other one should have.
-    for (const node_id node : has_started ? space_.awaited : space_.shared.members) {
-        add(node, {});
-        has_converged = has_converged && !std::ranges::binary_search(replicas_, node);
-    }
-    ++sum.shards;
-    sum.converged_shards += has_converged ? 1 : 0;
-}
-
 net::task<result<transfer_status>> shard_replica::request_full_sync(node_id peer) const {
     const bool is_here = is_replica_ || copy_ != nullptr;
     const bool has_channel = quorum_ && quorum_->find_peer(peer) != nullptr;
@@ -1000,18 +874,6 @@ net::task<result<transfer_status>> shard_replica::request_full_sync(node_id peer
         synced.reason = space_.name_of(number_) + ": " + synced.reason;
     }
     co_return synced;
-}
-
-shard_move shard_replica::describe_move() const {
-    const replication::detail::shard& data = copy_->data();
-    shard_move move{number_, peers_.at(find_source()->link).node, find_source()->bytes,
-                    data.objects().size()};
-    for (const auto& [id, peer] : data.progress().links()) {
-        if (const auto transfer = data.delta().incoming().status(space_.shared.node.loop->now(), peer)) {
-            move.objects_expected = transfer->objects_expected;
-        }
-    }
-    return move;
 }
 
 void shard_replica::check() const noexcept {

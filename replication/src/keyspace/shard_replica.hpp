@@ -36,6 +36,13 @@ using announcements = std::map<link_id, std::vector<codec::announced_copy>>;
 
 class shard_replica final : private shard_host {
 public:
+    /// The peer that fills an empty copy, and the batches that it first reported.
+    struct source {
+        link_id link;
+        std::optional<batch_vector> has = {};
+        std::uint64_t bytes = 0;
+    };
+
     shard_replica(keyspace_state& space, std::uint32_t number) noexcept : space_(space), number_(number) {}
 
     // --- Input. The shard needs a tick after each call.
@@ -68,7 +75,21 @@ public:
     /// False if shard_copy::exchange_batches() may take the place of tick() after changes and received frames.
     [[nodiscard]] bool needs_tick() const;
 
-    // --- Status.
+    // --- Status. replica_report.hpp turns it into the figures for operators.
+
+    /// Returns the stage for local decisions, in which an incomplete copy counts as absent. describe() adds the stages
+    /// `incomplete` and `stopping` for the announcement.
+    [[nodiscard]] codec::copy_stage stage() const noexcept;
+
+    [[nodiscard]] shard_role role() const noexcept;
+
+    [[nodiscard]] bool is_replica() const noexcept { return is_replica_; }
+
+    /// Null unless a source is filling the copy.
+    [[nodiscard]] const source* find_source() const noexcept;
+
+    /// True if the latest copy of another member was equal to this node's copy at their last comparison.
+    [[nodiscard]] bool is_equal_to(node_id node) const noexcept;
 
     /// Null if this node has no copy. Valid until the next tick.
     [[nodiscard]] shard_copy* copy() const noexcept { return copy_.get(); }
@@ -136,23 +157,10 @@ public:
     [[nodiscard]] shard_quorum::tally count_write(std::span<const node_id> acknowledged,
                                                   std::size_t copies) const;
 
-    [[nodiscard]] shard_status status() const;
-    /// Adds this shard to the figures of its keyspace.
-    void add_status(keyspace_status& sum) const;
-    /// Adds this shard to the rows, objects and shards in the status of its node.
-    void add_convergence(convergence_status& sum) const;
-
     /// Does the part of node_admin::request_full_sync() that concerns this shard.
     [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer) const;
 
 private:
-    /// The peer that fills an empty copy, and the batches that it first reported.
-    struct source {
-        link_id link;
-        std::optional<batch_vector> has = {};
-        std::uint64_t bytes = 0;
-    };
-
     struct no_copy {};
 
     /// The copy is empty. It has a channel to a single source, so that the shard is sent only once.
@@ -181,23 +189,12 @@ private:
         return std::holds_alternative<Stage>(life_);
     }
 
-    /// Null unless a source is filling the copy.
-    [[nodiscard]] const source* find_source() const noexcept;
     [[nodiscard]] bool is_departing() const noexcept;
     /// Precondition: this node has a copy.
     [[nodiscard]] bool is_responsible() const noexcept;
 
-    /// Returns the stage for local decisions, in which an incomplete copy counts as absent. describe() adds the stages
-    /// `incomplete` and `stopping` for the announcement.
-    [[nodiscard]] codec::copy_stage stage() const noexcept;
     [[nodiscard]] codec::announced_copy describe() const noexcept;
-
-    /// True if the latest copy of another member was equal to this node's copy at their last comparison.
-    [[nodiscard]] bool is_equal_to(node_id node) const noexcept;
     [[nodiscard]] bool has_loaded_peer() const noexcept;
-    [[nodiscard]] shard_role role() const noexcept;
-    /// See shard_status::missing.
-    [[nodiscard]] std::vector<node_id> missing_copies() const;
 
     // --- shard_host
 
@@ -236,8 +233,6 @@ private:
     [[nodiscard]] std::optional<link_id> choose_source() const;
     void release_source() noexcept;
     void count_moved(net::monotonic_time now, std::size_t bytes);
-    /// Precondition: the copy has a source.
-    [[nodiscard]] shard_move describe_move() const;
     [[nodiscard]] bool must_keep_copy() const noexcept;
     [[nodiscard]] bool is_handed_over();
     void drop_copy(net::monotonic_time now);

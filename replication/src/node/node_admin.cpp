@@ -121,7 +121,10 @@ cluster_lag node_admin::lag() const {
 }
 
 std::vector<logged_update> node_admin::recent_updates(std::size_t count) const {
-    return node_.impl_->data().recent_updates(count);
+    detail::node_impl& core = *node_.impl_;
+    detail::shard& data = core.data();
+    return data.updates().last(count, data.self().node, data.delta().joined(), core.loop().now(),
+                               core.cluster_time());
 }
 
 telemetry::registry& node_admin::metrics() noexcept {

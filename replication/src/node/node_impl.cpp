@@ -17,6 +17,7 @@
 #include "base/options_check.hpp"
 #include "cluster/list_rules.hpp"
 #include "node/node_metrics.hpp"
+#include "shard/shard_report.hpp"
 #include "transport/admission.hpp"
 #include "transport/mac.hpp"
 #include "transport/rpc_service.hpp"
@@ -758,7 +759,7 @@ void node_impl::write_metrics(telemetry::metric_writer& out) {
 node_status node_impl::status(status_scope scope) const {
     node_status now;
     now.memory = memory_;
-    shard_.add_status(now);
+    add_data_status(loop_.now(), shard_, now);
     if (restore_.is_pending() && !shard_.is_stopping()) {
         now.phase = codec::node_phase::loading;
         now.loading_obstacle = describe_loading();
@@ -785,7 +786,7 @@ node_status node_impl::status(status_scope scope) const {
     now.sessions = mesh_.counters();
     now.upgrades = upgrades_.status();
     protocols_.add_status(now);
-    shard_.sum_up(now.convergence);
+    sum_up(shard_, now.convergence);
     return now;
 }
 

@@ -16,7 +16,7 @@
 //
 // A shard owns the store, deltas, repair, garbage collection, expiry, persistence, notifications and consistency
 // levels. It is given the members, the cluster's clock and a log. Beyond these, it knows its node only as a
-// shard_host. Use it only on the loop's thread.
+// shard_host. shard_report.hpp describes its status. Use it only on the loop's thread.
 #pragma once
 
 #include <phoenix/net/event.hpp>
@@ -188,6 +188,9 @@ public:
     /// See node_admin::loading_obstacle().
     [[nodiscard]] std::string loading_obstacle() const;
 
+    /// See node_status::lenient_starts.
+    [[nodiscard]] std::uint64_t lenient_starts() const noexcept { return lenient_starts_; }
+
     /// See node::caught_up().
     [[nodiscard]] net::task<> caught_up();
     /// Returns to the phase `loading`, and stays there until life_cycle::load_again() is called.
@@ -262,19 +265,12 @@ public:
 
     [[nodiscard]] net::task<> throttle();
     [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer);
-    [[nodiscard]] std::vector<logged_update> recent_updates(std::size_t count) const;
 
     /// See client_host::watch_level().
     [[nodiscard]] std::function<std::optional<acknowledgements>()> watch_level(const object_type& type,
                                                                                consistency_level wanted);
-    /// Fills in the fields that describe the data, as opposed to links and members.
-    void add_status(node_status& status) const;
     /// Asks the peers that have not reported all batches of this node (ack_exchange::await).
     void await_reports();
-    [[nodiscard]] convergence_status convergence() const;
-    /// Computes the ratios and the numbers of members from the other fields.
-    void sum_up(convergence_status& result) const;
-    [[nodiscard]] gc_status collection() const;
 
     // --- The parts.
 
@@ -299,7 +295,11 @@ public:
 
     [[nodiscard]] anti_entropy& repairs() noexcept { return repair_; }
 
+    [[nodiscard]] const anti_entropy& repairs() const noexcept { return repair_; }
+
     [[nodiscard]] barriers& rounds() noexcept { return barriers_; }
+
+    [[nodiscard]] const garbage_collector& collector() const noexcept { return gc_; }
 
     [[nodiscard]] closings& closer() noexcept { return gc_.closer(); }
 
