@@ -327,18 +327,18 @@ void shard::advance_life() {
         return;
     }
     const bool was_blocked = life_.is_blocked();
-    const bool were_witnesses_lost = are_witnesses_lost_;
+    const bool was_hopeless = witnesses_.is_hopeless();
     const bool needs_open_peer = !conflict().empty();
     const std::string unheard = life_.has_data()  ? ""
                                 : needs_open_peer ? "a peer that it is in conflict with"
                                                   : host_.unheard_peers();
     if (life_.advance(
             loop_.now(), host_.expected_peers(), needs_open_peer, unheard,
-            [this] { return host_.may_open(); }, awaits_repair() ? missing_witnesses() : "")) {
+            [this] { return host_.may_open(); }, awaits_repair() ? witnesses_.ask_missing() : "")) {
         work_.set();
         return life_.is_over() ? end_stopping() : end_loading();
     }
-    if (life_.is_blocked() && (!was_blocked || (are_witnesses_lost_ && !were_witnesses_lost))) {
+    if (life_.is_blocked() && (!was_blocked || (witnesses_.is_hopeless() && !was_hopeless))) {
         const std::string obstacle = loading_obstacle();
         log(net::log_level::warning, "loading_blocked", "this node keeps loading, because " + obstacle,
             {{"node", self().node}, {"reason", obstacle}});
@@ -351,21 +351,6 @@ std::string shard::conflict() const {
                : host_.loading_obstacle();
 }
 
-[[gnu::cold]] std::string shard::missing_witnesses() {
-    const std::optional<std::vector<node_id>> missing = reads_.find_missing_witnesses(witnesses_);
-    // Such a member waits for this node in turn, so only an operator can end the wait.
-    const auto is_lost = [this](node_id node) {
-        const auto& rows = members_.list().rows();
-        const auto row = rows.find(node);
-        const bool is_in_doubt = row != rows.end() && row->second.may_lack_writes();
-        return std::ranges::any_of(delta_.acks().links(), [&](const auto& each) {
-            return each.second.peer.node == node && (is_in_doubt || each.second.empty_hops > 0);
-        });
-    };
-    are_witnesses_lost_ = missing && !missing->empty() && std::ranges::all_of(*missing, is_lost);
-    return !missing ? "" : missing->empty() ? "a peer" : describe_nodes(*missing);
-}
-
 std::string shard::loading_obstacle() const {
     if (!is_loading()) {
         return {};
@@ -373,18 +358,8 @@ std::string shard::loading_obstacle() const {
     if (std::string found = conflict(); !found.empty() || life_.awaited().empty()) {
         return found;
     }
-    if (awaits_repair() && are_witnesses_lost_) {
-        return fmt::format(
-            "its data is damaged ({}), and too few members are intact to show that no confirmed write is "
-            "lost. No member is absent, so waiting will not help. To accept a possible loss, stop this node, "
-            "and repair the directory (repair_directory, or phoenix-admin). New, emptied or damaged: {}",
-            disk_->damage(), life_.awaited());
-    }
     if (awaits_repair()) {
-        return fmt::format(
-            "its data is damaged ({}), and it waits for intact data from {}. To go on without that, "
-            "repair the directory (repair_directory, or phoenix-admin)",
-            disk_->damage(), life_.awaited());
+        return witnesses_.explain(disk_->damage(), life_.awaited());
     }
     return fmt::format("it has no data of its own, and waits for {}. If a peer will never come, drop it "
                        "(node_admin::stop_dialling; also from a fixed member list), or "

@@ -26,6 +26,7 @@
 
 #include "shard/consistency/read_tracker.hpp"
 #include "shard/consistency/token_tracker.hpp"
+#include "shard/consistency/witness_wait.hpp"
 #include "shard/consistency/write_tracker.hpp"
 #include "shard/gc/garbage_collector.hpp"
 #include "shard/notifier.hpp"
@@ -361,8 +362,6 @@ private:
         return disk_ && disk_->is_damaged() && is_loading() && !id_.is_placed();
     }
 
-    /// Names the members that must still supply their data, since this node has lost some; empty if there are none.
-    [[nodiscard]] std::string missing_witnesses();
     void end_loading();
     void end_stopping();
     /// Counts a frame as progress of loading if it has continued a transfer or a large batch.
@@ -399,9 +398,7 @@ private:
     garbage_collector gc_;
     notifier subscribers_;
     read_tracker reads_{loop_, delta_, quorum_, work_};
-    read_tracker::poll witnesses_;
-    /// True if every member that missing_witnesses() has named is linked, but cannot vouch for its data.
-    bool are_witnesses_lost_ = false;
+    witness_wait witnesses_{delta_, reads_};
     update_log updates_;
     net::event batch_filled_;
     net::event unthrottled_;

@@ -2,9 +2,6 @@
 
 #include <phoenix/replication/error.hpp>
 
-#include <algorithm>
-#include <vector>
-
 namespace phoenix::replication::detail {
 
 net::task<result<acknowledgements>> read_tracker::read_barrier(consistency_level wanted,
@@ -64,25 +61,6 @@ void read_tracker::ask_linked(poll& read) {
             work_.set();
         }
     }
-}
-
-[[gnu::cold]] std::optional<std::vector<node_id>> read_tracker::find_missing_witnesses(poll& read) {
-    acknowledgements found = count(read);
-    // An emptied member may have confirmed the same writes, and have loaded from one that lacks them.
-    for (const auto& [node, row] : delta_.members().rows()) {
-        if (row.may_lack_writes() && node != delta_.self().node && std::erase(found.nodes, node) > 0) {
-            found.missing.insert(std::ranges::lower_bound(found.missing, node), node);
-            --found.others;
-        }
-    }
-    // A write may have been confirmed by this node and any half of the members. With three members, that takes both
-    // of the others: the one that answers first may be the one that never got the write.
-    if (found.others > 0 && 2 * found.others >= found.nodes.size() + found.missing.size()) {
-        return std::nullopt;
-    }
-    ask_linked(read);
-    std::erase(found.missing, delta_.self().node);
-    return std::move(found.missing);
 }
 
 } // namespace phoenix::replication::detail

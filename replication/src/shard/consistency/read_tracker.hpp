@@ -22,8 +22,6 @@
 
 #include <cstdint>
 #include <map>
-#include <optional>
-#include <vector>
 
 namespace phoenix::replication::detail {
 
@@ -49,10 +47,6 @@ public:
     /// The steps of read_barrier(), for a caller that repeats them after each tick.
     [[nodiscard]] acknowledgements count(poll& read) const;
     void ask_linked(poll& read);
-
-    /// For a node that has lost data, and calls this after each tick. Returns the members that have yet to supply
-    /// everything that they had after loading. Returns nothing once each majority includes one that has done so.
-    [[nodiscard]] std::optional<std::vector<node_id>> find_missing_witnesses(poll& read);
 
     [[nodiscard]] const wait_totals& waits() const noexcept { return waits_; }
 
