@@ -102,7 +102,7 @@ send_health_query(rpc_service* calls, node_id to, health_query query, net::monot
     }
 }
 
-/// Waits until no write that the node has now would be lost with its process (shard::would_lose). Returns false if the
+/// Waits until no write that the node has now would be lost with its process (write_custody.hpp). Returns false if the
 /// deadline comes first. Later writes are left to the handover, so steady traffic does not prevent a yes.
 [[gnu::cold]] [[nodiscard]] net::task<bool>
 until_delivered(node_impl* core, std::function<bool(node_id)> stays, net::monotonic_time deadline) {
@@ -112,9 +112,10 @@ until_delivered(node_impl* core, std::function<bool(node_id)> stays, net::monoto
         const auto look_at = [&](shard& data) {
             batch_vector& batches = owed[data.id()];
             if (is_first) {
-                batches = data.writes_so_far();
+                data.close_batch();
+                batches = data.custody().owed();
             }
-            if (!data.would_lose(batches, stays)) {
+            if (!data.custody().would_lose(batches, stays)) {
                 batches = {};
                 return;
             }

@@ -351,7 +351,7 @@ net::task<> node_impl::hand_over() {
     restore_.stop();
     shard_.begin_stop();
     // Asked now, since the links of peers that stop, too, are about to close.
-    const bool has_disks = log_ || shard_.has_peer_with_disk();
+    const bool has_disks = log_ || shard_.custody().has_peer_with_disk();
     if (while_stopping_) {
         spawn(while_stopping_());
     }
@@ -381,8 +381,8 @@ net::task<> node_impl::hand_over() {
     const bool is_given_up =
         !has_disks && shard_.life().find_handover()->is_everybody_stopping(expected_peers());
     if (!has_left && !bans_.stays_out() && !is_given_up) {
-        has_lost_writes_ = shard_.loses_writes();
-        for_each_copy([this](shard& copy) { has_lost_writes_ |= copy.loses_writes(); });
+        has_lost_writes_ = shard_.custody().loses_writes();
+        for_each_copy([this](shard& copy) { has_lost_writes_ |= copy.custody().loses_writes(); });
     }
 }
 

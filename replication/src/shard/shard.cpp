@@ -55,6 +55,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
         disk_.emplace(*given.log, options.id, objects_, delta_, members_, [this] { work_.set(); });
         durable_.set_own(&disk_->durable());
         gc_.set_disk(*disk_);
+        custody_.set_disk(*disk_);
     }
     // The host of a placed shard has evidence of its own.
     life_.set_has_data(!members_.list().is_cluster());
@@ -175,7 +176,7 @@ void shard::check() const noexcept {
                    "a fenced, departing or stopping shard accepts no writes", is_fenced_, refuses_writes_,
                    is_stopping());
     PHOENIX_ASSERT(is_loading() || has_loaded_.is_set(), "no caller waits for a shard that has loaded");
-    PHOENIX_ASSERT(is_stopping() || (!is_handed_over_ && !is_over_.is_set()),
+    PHOENIX_ASSERT(is_stopping() || (!custody_.is_stopping() && !is_over_.is_set()),
                    "only a stopping shard hands over");
 }
 
@@ -412,12 +413,7 @@ void shard::begin_stop() {
     }
     delta_.request_acks();
     life_.stop(loop_.now());
-    if (!disk_) {
-        // A peer that stops, too, may close its link before the handover ends.
-        is_handed_over_ = std::ranges::any_of(progress().links(), [this](const auto& each) {
-            return durable_.is_durable_at(each.second.peer, delta_.joined());
-        });
-    }
+    custody_.begin_stop();
     has_loaded_.set();
     work_.set();
     log(net::log_level::info, "stopping", "stopping once a peer has everything that this node has",
@@ -432,42 +428,8 @@ void shard::end_stopping() {
                         disk_ ? "peers get them when this node returns" : "they may be lost with this node"),
             {{"node", self().node}, {"batches", left}});
     }
-    // This node's own disk does not count yet: only its last sync shows whether the directory is still there.
-    const handover& stopping = *life_.find_handover();
-    const auto keeps_data = [this](const peer_link& link) {
-        return handover::can_take_over(progress(), link) ||
-               (!disk_ && durable_.is_durable_at(link.peer, delta_.joined()));
-    };
-    is_handed_over_ = is_handed_over_ || stopping.is_delivered() ||
-                      handover::undelivered(progress(), delta_.joined(), {}, keeps_data) == 0;
+    custody_.end_stop(*life_.find_handover());
     is_over_.set();
-}
-
-[[gnu::cold]] bool shard::has_peer_with_disk() const {
-    return std::ranges::any_of(progress().links(), [this](const auto& each) {
-        return durable_.is_durable_at(each.second.peer, {});
-    });
-}
-
-batch_vector shard::writes_so_far() {
-    close_batch();
-    // As in begin_stop(), a disk keeps the changes that have arrived without their batches.
-    return disk_ && !disk_->is_lost() ? delta_.joined() : delta_.covered();
-}
-
-[[gnu::cold]] bool shard::would_lose(const batch_vector& batches,
-                                     const std::function<bool(node_id)>& stays) const {
-    const auto counts = [&](const peer_link& link) {
-        return handover::can_take_over(progress(), link) && stays(link.peer.node);
-    };
-    batch_vector saved = disk_ && !disk_->is_lost() ? disk_->durable().entries() : batch_vector();
-    return !is_cache_ && handover::undelivered(progress(), batches, std::move(saved), counts) > 0;
-}
-
-[[gnu::cold]] bool shard::loses_writes() const {
-    const handover* const stopping = life_.find_handover();
-    return stopping != nullptr && !is_handed_over_ && !is_cache_ &&
-           would_lose(delta_.joined(), [](node_id) { return true; });
 }
 
 net::task<> shard::until_handed_over() {

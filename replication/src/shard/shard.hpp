@@ -33,6 +33,7 @@
 #include "shard/progress/life_cycle.hpp"
 #include "shard/progress/shard_clock.hpp"
 #include "shard/repair/anti_entropy.hpp"
+#include "shard/write_custody.hpp"
 #include "transport/rpc_service.hpp"
 
 #include <functional>
@@ -201,20 +202,9 @@ public:
     /// Waits until that handover has ended.
     [[nodiscard]] net::task<> until_handed_over();
 
-    /// Closes the open batch, and returns the batches that a stop would have to hand over now.
-    [[nodiscard]] batch_vector writes_so_far();
-    /// True if some of these batches would be lost with this process: they are neither on its disk, nor at a peer that
-    /// can take them over, and for which `stays` is true.
-    [[nodiscard]] bool would_lose(const batch_vector& batches,
-                                  const std::function<bool(node_id)>& stays) const;
-    /// True if the shard has begun to stop, and would_lose() data that its handover has not delivered.
-    [[nodiscard]] bool loses_writes() const;
-    /// True if a linked peer keeps its copy on a disk.
-    [[nodiscard]] bool has_peer_with_disk() const;
-
-    /// The loss of a cache is no loss of writes.
+    /// See write_custody::set_cache().
     void set_cache(bool is_cache) noexcept {
-        is_cache_ = is_cache;
+        custody_.set_cache(is_cache);
         members_.list().closings().set_cache(is_cache);
     }
 
@@ -313,6 +303,8 @@ public:
 
     [[nodiscard]] const durable_vectors& durable() const noexcept { return durable_; }
 
+    [[nodiscard]] const write_custody& custody() const noexcept { return custody_; }
+
     [[nodiscard]] notifier& subscribers() noexcept { return subscribers_; }
 
     [[nodiscard]] write_tracker& writes() noexcept { return writes_; }
@@ -399,6 +391,7 @@ private:
     notifier subscribers_;
     read_tracker reads_{loop_, delta_, quorum_, work_};
     witness_wait witnesses_{delta_, reads_};
+    write_custody custody_{delta_, durable_};
     update_log updates_;
     net::event batch_filled_;
     net::event unthrottled_;
@@ -414,9 +407,6 @@ private:
     /// tick of their own.
     bool is_collecting_ = false;
     bool is_yield_requested_ = false;
-    bool is_cache_ = false;
-    /// True if peers are known to keep all data of this stopping shard. Their links may close before the process ends.
-    bool is_handed_over_ = false;
     /// Two independent reasons to refuse writes. Each can end while the other lasts: see set_fenced() and
     /// refuse_writes().
     bool is_fenced_ = false;
