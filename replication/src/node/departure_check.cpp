@@ -208,7 +208,7 @@ inventory departure_check::take_inventory(const inventory_query& query) const {
     inventory found{.used_bytes = ordinary.census().memory_max() != 0 ? ordinary.census().used_bytes() : 0,
                     .bytes_max = ordinary.census().memory_max(),
                     .has_objects = node_.has_past || ordinary.progress().has_opened(),
-                    .unopened = node_.placed.find_unclaimed(),
+                    .unopened = node_.placed.find_unclaimed().name,
                     .is_linked = node_.calls.link_to(query.node).has_value(),
                     .incarnation = ordinary.highest_incarnation(query.node)};
     const auto& rows = ordinary.others().members().rows();

@@ -731,17 +731,13 @@ void node_impl::set_leaving(leaving_step step) {
 }
 
 std::string node_impl::leaving_obstacle() const {
-    const std::string unclaimed = placed_.find_unclaimed();
-    if (unclaimed.empty()) {
+    const placed_shards::unclaimed_copy unclaimed = placed_.find_unclaimed();
+    if (unclaimed.name.empty()) {
         return protocols_.leaving_obstacle();
     }
-    // A program cannot open the keyspaces of agents by itself.
-    const bool has_fields = unclaimed.find("'phoenix.fields/") != std::string::npos;
-    return unclaimed + " cannot move until this node opens the keyspace" +
-           (has_fields
-                ? ". Its name ends with the factor of the agents' fields in it: declare a field with that "
-                  "factor again on all nodes, even an unused one"
-                : "");
+    const std::string advice = opening_advice_ ? opening_advice_(unclaimed.keyspace) : "";
+    return unclaimed.name + " cannot move until this node opens the keyspace" +
+           (advice.empty() ? "" : ". " + advice);
 }
 
 // --- Status and administration.

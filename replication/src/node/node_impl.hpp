@@ -133,6 +133,12 @@ public:
 
     [[nodiscard]] rights_exchange& rights() noexcept { return rights_; }
 
+    /// For the owner of keyspaces that a program cannot open by itself. Given the name of such a keyspace, `advice`
+    /// says how to have it opened. For any other name, it returns an empty string.
+    void set_opening_advice(std::function<std::string(std::string_view)> advice) noexcept {
+        opening_advice_ = std::move(advice);
+    }
+
     [[nodiscard]] const optional_parts& parts() const noexcept { return parts_; }
 
     [[nodiscard]] bool is_suspected(node_id node) const noexcept {
@@ -348,6 +354,8 @@ private:
     rpc rpc_;
     shard shard_;
     placed_shards placed_;
+    /// May be empty.
+    std::function<std::string(std::string_view)> opening_advice_;
     backup_catalog backups_;
     restoration restore_;
     const shard_settings shard_defaults_;

@@ -136,10 +136,10 @@ void placed_shards::excuse_restored() noexcept {
     }
 }
 
-std::string placed_shards::find_unclaimed() const {
+placed_shards::unclaimed_copy placed_shards::find_unclaimed() const {
     for (const auto& [id, each] : unclaimed_) {
         if (each->data.objects().size() > 0) {
-            return each->name_;
+            return {each->name_, node_.log->keyspace_name(id.keyspace)};
         }
     }
     return {};

@@ -86,6 +86,12 @@ public:
         std::function<bool(shard&)> may_open;
     };
 
+    struct unclaimed_copy {
+        /// A text such as "shard 3 of 'carts'".
+        std::string name;
+        std::string keyspace;
+    };
+
     /// `options` are those of the ordinary objects.
     placed_shards(const context& node, shard_options options) : node_(node), options_(std::move(options)) {}
 
@@ -112,8 +118,8 @@ public:
 
     /// Calls closing_ledger::excuse() for the restored copies.
     void excuse_restored() noexcept;
-    /// Names an unclaimed copy that has objects; empty if there is none.
-    [[nodiscard]] std::string find_unclaimed() const;
+    /// Names an unclaimed copy that has objects. The names are empty if there is none.
+    [[nodiscard]] unclaimed_copy find_unclaimed() const;
 
     // --- Copies with a host.
 

@@ -35,6 +35,9 @@ namespace phoenix::replication::agents::detail {
 
 namespace {
 
+/// The name of a keyspace of fields continues with their replication factor.
+constexpr std::string_view field_keyspace_prefix = "phoenix.fields/";
+
 /// The interval at which a node looks for copies of shards that have come or gone.
 constexpr std::chrono::milliseconds upkeep_interval(200);
 constexpr std::size_t agent_id_bytes_max = 256;
@@ -109,7 +112,7 @@ void field_service::place_fields(std::uint32_t shards,
         keyspace*& space = spaces_[rules.factor()];
         if (space == nullptr) {
             // A prefix in these keyspaces must end before the id, since a part of an id would choose a wrong shard.
-            space = &open_keyspace({.name = fmt::format("phoenix.fields/{}", rules.factor()),
+            space = &open_keyspace({.name = fmt::format("{}{}", field_keyspace_prefix, rules.factor()),
                                     .shards = shards,
                                     .factor = static_cast<std::uint32_t>(rules.factor()),
                                     .tag_of = &field_slot::agent_in});
@@ -119,6 +122,14 @@ void field_service::place_fields(std::uint32_t shards,
         }
         context_.spaces[field->index] = space;
     }
+}
+
+std::string field_service::advice_on_opening(std::string_view keyspace_name) {
+    if (!keyspace_name.starts_with(field_keyspace_prefix)) {
+        return {};
+    }
+    return "Its name ends with the factor of the agents' fields in it: declare a field with that factor "
+           "again on all nodes, even an unused one";
 }
 
 void field_service::attach(const node_context& node) {

@@ -36,6 +36,9 @@ public:
                   schema declared, const cache_options& cache, bool has_disk);
     ~field_service() override;
 
+    /// Says how to have a keyspace of fields opened again. Returns an empty string for any other keyspace.
+    [[nodiscard]] static std::string advice_on_opening(std::string_view keyspace_name);
+
 protected:
     /// Opens a keyspace for each replication factor. Call this once, before any field is opened.
     void place_fields(std::uint32_t shards,

@@ -121,6 +121,7 @@ node::node(net::loop& owner, const node_options& options, const agents::schema& 
         })) {
         impl_->backups().skipped_groups.emplace(codec::client_subscribe::agent_fields);
     }
+    impl_->set_opening_advice(&agents::detail::field_service::advice_on_opening);
     impl_->rights().set_locator(*added);
     services_->agents = added.get();
 }

@@ -79,6 +79,9 @@ public:
     /// known yet, recover() throws instead.
     void add_keyspace(std::uint64_t id, logged_keyspace space);
 
+    /// Precondition: the keyspace was added, or the recovery has found a copy of it.
+    [[nodiscard]] const std::string& keyspace_name(std::uint64_t id) const { return spaces_.at(id).name; }
+
     /// The record of whole copies (keyspace/whole_copies.hpp). Use these functions after recover().
     [[nodiscard]] const whole_mark_map& whole_marks() const noexcept { return whole_marks_; }
 
