@@ -753,7 +753,7 @@ net::task<> hosted_group::until_applied(log_index number) {
 }
 
 net::task<> hosted_group::wait_while(obstacle reason, std::string action, net::nanoseconds timeout,
-                                     net::nanoseconds retry_pause) {
+                                     const net::monotonic_time* retry_at) {
     const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
     for (;;) {
         const std::string why = !failure_.empty() ? failure_ : is_running() ? reason() : diagnose();
@@ -763,7 +763,8 @@ net::task<> hosted_group::wait_while(obstacle reason, std::string action, net::n
         if (!failure_.empty() || context_.loop.now() >= deadline) {
             throw_unavailable(action, why);
         }
-        const net::monotonic_time due = std::min(deadline, net::later(context_.loop.now(), retry_pause));
+        const bool retries = retry_at != nullptr && *retry_at > context_.loop.now();
+        const net::monotonic_time due = retries ? std::min(deadline, *retry_at) : deadline;
         co_await until_tick(due);
     }
 }

@@ -279,10 +279,11 @@ public:
     /// so. `reached` returns this member's last number. A member that lags can tell only after a read barrier.
     [[nodiscard]] net::task<> check_position(log_index position, std::function<log_index()> reached);
 
-    /// Waits until the group is running and `reason` returns an empty string. Calls `reason` after each tick, and after
-    /// `retry_pause` without one. After the timeout, throws errc::unavailable with `action` and the last reason.
+    /// Waits until the group is running and `reason` returns an empty string. Calls `reason` after each tick, and at
+    /// `*retry_at`, which `reason` may change. After the timeout, throws errc::unavailable with `action` and the last
+    /// reason.
     [[nodiscard]] net::task<> wait_while(obstacle reason, std::string action, net::nanoseconds timeout,
-                                         net::nanoseconds retry_pause = net::nanoseconds::max());
+                                         const net::monotonic_time* retry_at = nullptr);
 
     /// Waits for the end of the next tick, or until the group stops. Returns false if `deadline` comes first.
     [[nodiscard]] net::task<bool> until_tick(net::monotonic_time deadline) {

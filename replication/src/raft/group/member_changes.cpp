@@ -32,12 +32,11 @@ namespace {
 /// Edits the members. Returns the reason if the change is not possible or not complete yet, otherwise an empty string.
 using member_edit = std::function<std::string(configuration&)>;
 
-/// The pause after a refusal of the leader, or while a new member has no link.
-[[nodiscard]] net::nanoseconds change_retry_pause(const hosted_group& group) noexcept {
-    return group.context().options.group.heartbeat_interval() / 4;
-}
-
 /// Repeats a change request until the configuration is the requested one.
+///
+/// A request is repeated as soon as there is another leader. After a refusal, it is also repeated once this member knows
+/// of a later commit, since that settles a new leader or an earlier change. A timer covers the cases that this member
+/// cannot observe: a lost message, and obstacles that only the leader sees.
 class change_attempts {
 public:
     change_attempts(hosted_group& group, std::string action, member_edit edit)
@@ -55,6 +54,13 @@ public:
         if (why == refusal::no_new_quorum) {
             refuse_request(group_, action_, std::string(to_string(*why)));
         }
+        const net::monotonic_time now = group_.context().loop.now();
+        if (why == refusal::change_pending) {
+            // The leader may be handing over, or may not have heard the new voters yet.
+            const net::nanoseconds pause = group_.context().options.group.heartbeat_interval() / 4;
+            retry_at_ = std::min(retry_at_, net::later(now, pause));
+        }
+        is_refused_ = is_refused_ || why.has_value();
         // The latest configuration may still be overwritten, so it cannot show that the change was made.
         if (log.committed() < log.members_since() || log.members().is_joint()) {
             return "a change of the members is not complete: " + group_.diagnose();
@@ -64,22 +70,28 @@ public:
         if (wanted == log.members()) {
             return obstacle;
         }
-        const service_context& context = group_.context();
-        if (why) {
-            retry_at_ = std::min(retry_at_, net::later(context.loop.now(), change_retry_pause(group_)));
-        }
-        if (context.loop.now() >= retry_at_) {
+        const std::pair leader(group_.core().vote().term, group_.core().leader());
+        if (leader != asked_ || (is_refused_ && log.committed() > base_) || now >= retry_at_) {
+            asked_ = leader;
+            base_ = log.committed();
+            is_refused_ = false;
+            retry_at_ = net::later(now, group_.election_timeout());
             group_.request_change(std::move(wanted), refused_);
-            retry_at_ = net::later(context.loop.now(), group_.election_timeout());
         }
         return "the leader has not made the change: " + group_.diagnose();
     }
+
+    [[nodiscard]] const net::monotonic_time& retry_at() const noexcept { return retry_at_; }
 
 private:
     hosted_group& group_;
     std::string action_;
     member_edit edit_;
     std::shared_ptr<std::optional<refusal>> refused_ = std::make_shared<std::optional<refusal>>();
+    /// The term, the leader and the commit index at the last request.
+    std::pair<term, member_id> asked_;
+    log_index base_;
+    bool is_refused_ = false;
     net::monotonic_time retry_at_;
 };
 
@@ -88,9 +100,11 @@ private:
     const net::monotonic_time deadline = net::later(group->context().loop.now(), timeout);
     // Catch up first, since an outdated list of members could wrongly suggest that the change has been made.
     co_await or_throw(group->catch_up(timeout, action));
-    const hosted_group::obstacle attempts = change_attempts(*group, action, std::move(edit));
-    co_await group->wait_while(attempts, action, deadline - group->context().loop.now(),
-                               change_retry_pause(*group));
+    change_attempts attempts(*group, action, std::move(edit));
+    const hosted_group::obstacle attempt = std::ref(attempts);
+    const net::nanoseconds time_left = deadline - group->context().loop.now();
+    const net::monotonic_time* const retry_at = &attempts.retry_at();
+    co_await group->wait_while(attempt, action, time_left, retry_at);
 }
 
 /// The `member_edit` that adds a node.
