@@ -16,6 +16,7 @@ namespace phoenix::replication::detail {
 
 namespace {
 
+/// The pause between two attempts to decide or to convert. Both ask the other members.
 constexpr std::chrono::milliseconds upgrade_poll(100);
 constexpr std::chrono::seconds upgrade_barrier_timeout(5);
 
@@ -54,15 +55,17 @@ net::task<result<>> upgrade_coordinator::finalize(net::nanoseconds timeout) {
     if (!decided) {
         co_return decided;
     }
-    for (std::vector<upgrade_status> left = status(); !left.empty(); left = status()) {
-        if (loop_.now() >= deadline || shard_.is_stopping()) {
-            co_return result<>::unconfirmed(
-                net::errc::timed_out,
-                fmt::format("the upgrade is finalized, but the conversion of the {} has not ended on these "
-                            "nodes: {}. It needs all members to be up",
-                            left.front().name, fmt::join(left.front().awaited, ", ")));
-        }
-        co_await net::sleep_for(upgrade_poll);
+    // The marks of the members arrive in their rows, and each change of a row causes a tick.
+    const change_signal::condition has_ended = [this] {
+        return status().empty() || shard_.is_stopping();
+    };
+    co_await shard_.ticked().until(has_ended, deadline);
+    if (const std::vector<upgrade_status> left = status(); !left.empty()) {
+        co_return result<>::unconfirmed(
+            net::errc::timed_out,
+            fmt::format("the upgrade is finalized, but the conversion of the {} has not ended on these "
+                        "nodes: {}. It needs all members to be up",
+                        left.front().name, fmt::join(left.front().awaited, ", ")));
     }
     co_return result<>();
 }
