@@ -70,7 +70,7 @@ public:
     [[nodiscard]] node_id missed_keeper() const;
 
 private:
-    //   partial    -> whole        inherit_wholeness(); or advance(), once the opening is on the disk or there is a keeper
+    //   partial    -> whole        inherit_wholeness(); or advance(), once the opening is saved or there is a keeper
     //   partial    -> in_doubt     opened() alone, unless the keyspace is a cache
     //   in_doubt   -> unsaved      advance(), once all other members have announced; or closed()
     //   unsaved    -> unrecorded   advance(), on the same condition

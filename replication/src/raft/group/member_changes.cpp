@@ -34,9 +34,9 @@ using member_edit = std::function<std::string(configuration&)>;
 
 /// Repeats a change request until the configuration is the requested one.
 ///
-/// A request is repeated as soon as there is another leader. After a refusal, it is also repeated once this member knows
-/// of a later commit, since that settles a new leader or an earlier change. A timer covers the cases that this member
-/// cannot observe: a lost message, and obstacles that only the leader sees.
+/// A request is repeated as soon as there is another leader. After a refusal, it is also repeated at the next commit,
+/// which may have settled a new leader or an earlier change. A timer covers the cases that this member cannot observe:
+/// a lost message, and obstacles that only the leader sees.
 class change_attempts {
 public:
     change_attempts(hosted_group& group, std::string action, member_edit edit)
