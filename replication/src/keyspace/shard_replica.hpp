@@ -15,6 +15,7 @@
 #include "cluster/identity_watch.hpp"
 #include "keyspace/service_state.hpp"
 #include "keyspace/shard_copy.hpp"
+#include "keyspace/shard_keeper.hpp"
 #include "keyspace/shard_peer.hpp"
 #include "keyspace/shard_quorum.hpp"
 
@@ -35,6 +36,13 @@ using announcements = std::map<link_id, std::vector<codec::announced_copy>>;
 
 class shard_replica final : private shard_host {
 public:
+    /// The peer that fills an empty copy, and the batches that it first reported.
+    struct source {
+        link_id link;
+        std::optional<batch_vector> has = {};
+        std::uint64_t bytes = 0;
+    };
+
     shard_replica(keyspace_state& space, std::uint32_t number) noexcept : space_(space), number_(number) {}
 
     // --- Input. The shard needs a tick after each call.
@@ -55,6 +63,7 @@ public:
 
     /// Destroys the copy, since its node is about to be destroyed.
     void detach() noexcept {
+        keeper_.end_copy();
         quorum_.reset();
         copy_.reset();
     }
@@ -66,7 +75,21 @@ public:
     /// False if shard_copy::exchange_batches() may take the place of tick() after changes and received frames.
     [[nodiscard]] bool needs_tick() const;
 
-    // --- Status.
+    // --- Status. replica_report.hpp turns it into the figures for operators.
+
+    /// Returns the stage for local decisions, in which an incomplete copy counts as absent. describe() adds the stages
+    /// `incomplete` and `stopping` for the announcement.
+    [[nodiscard]] codec::copy_stage stage() const noexcept;
+
+    [[nodiscard]] shard_role role() const noexcept;
+
+    [[nodiscard]] bool is_replica() const noexcept { return is_replica_; }
+
+    /// Null unless a source is filling the copy.
+    [[nodiscard]] const source* find_source() const noexcept;
+
+    /// True if the latest copy of another member was equal to this node's copy at their last comparison.
+    [[nodiscard]] bool is_equal_to(node_id node) const noexcept;
 
     /// Null if this node has no copy. Valid until the next tick.
     [[nodiscard]] shard_copy* copy() const noexcept { return copy_.get(); }
@@ -134,23 +157,10 @@ public:
     [[nodiscard]] shard_quorum::tally count_write(std::span<const node_id> acknowledged,
                                                   std::size_t copies) const;
 
-    [[nodiscard]] shard_status status() const;
-    /// Adds this shard to the figures of its keyspace.
-    void add_status(keyspace_status& sum) const;
-    /// Adds this shard to the rows, objects and shards in the status of its node.
-    void add_convergence(convergence_status& sum) const;
-
     /// Does the part of node_admin::request_full_sync() that concerns this shard.
     [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer) const;
 
 private:
-    /// The peer that fills an empty copy, and the batches that it first reported.
-    struct source {
-        link_id link;
-        std::optional<batch_vector> has = {};
-        std::uint64_t bytes = 0;
-    };
-
     struct no_copy {};
 
     /// The copy is empty. It has a channel to a single source, so that the shard is sent only once.
@@ -158,22 +168,15 @@ private:
         std::optional<source> from = {};
     };
 
+    //   none  -> alone, usual   the copy opens; or `usual` at once, if it was open before a restart
+    //   alone -> usual          a second copy is counted
+    //   any   -> none           close()
+    enum class opening : std::uint8_t { none, alone, usual };
+
     /// The copy has channels to all other copies. It is loading or open, as its shard says.
     struct filled {
-        /// True if the copy has been open, also before a restart, and has not been closed since.
-        bool was_open = false;
-        /// True if the copy has opened while this node knew no other, and no other copy is counted yet.
-        bool has_opened_alone = false;
-        /// True from such an opening until all other members have announced whether there was an earlier copy.
-        bool may_replace_lost_copy = false;
-        /// True from such an opening until is_entry_stored(). The copy confirms writes only while its node is alone.
-        bool lacks_entry = false;
-        /// See whole_copies.hpp.
-        bool is_whole = false;
-        /// The question that has followed this copy's entry in the record of whole copies; 0 until it is needed.
-        std::uint64_t entry_question = 0;
-        /// The position from which on the disk shows that the copy has been open.
-        std::optional<persistence::position> opening = {};
+        /// How the copy has opened: `alone` if this node knew no other.
+        opening opened = opening::none;
         /// Set while the copy refuses writes, because this node is about to drop it.
         std::optional<replication::detail::shard::departure_state> departure = {};
     };
@@ -186,24 +189,12 @@ private:
         return std::holds_alternative<Stage>(life_);
     }
 
-    /// Null unless a source is filling the copy.
-    [[nodiscard]] const source* find_source() const noexcept;
     [[nodiscard]] bool is_departing() const noexcept;
-    [[nodiscard]] bool is_whole() const noexcept;
     /// Precondition: this node has a copy.
     [[nodiscard]] bool is_responsible() const noexcept;
 
-    /// Returns the stage for local decisions, in which an incomplete copy counts as absent. describe() adds the stages
-    /// `incomplete` and `stopping` for the announcement.
-    [[nodiscard]] codec::copy_stage stage() const noexcept;
     [[nodiscard]] codec::announced_copy describe() const noexcept;
-
-    /// True if the latest copy of another member was equal to this node's copy at their last comparison.
-    [[nodiscard]] bool is_equal_to(node_id node) const noexcept;
     [[nodiscard]] bool has_loaded_peer() const noexcept;
-    [[nodiscard]] shard_role role() const noexcept;
-    /// See shard_status::missing.
-    [[nodiscard]] std::vector<node_id> missing_copies() const;
 
     // --- shard_host
 
@@ -228,16 +219,8 @@ private:
     [[nodiscard]] bool is_review_due() const;
     /// True if the copy is counted, and has been open before. It then has all writes that it has confirmed.
     [[nodiscard]] bool is_intact() const;
-    /// True if the shard is known to have no keeper (whole_copies.hpp).
-    [[nodiscard]] bool may_begin_anew();
-    /// True if a later may_begin_anew() on any node would find a keeper. Precondition: the copy is open.
+    /// True if any node that wanted to begin the shard anew would find a keeper. Precondition: the copy is open.
     [[nodiscard]] bool is_remembered();
-    /// True if a majority has stored that this node is a keeper. Precondition: the copy is filled.
-    [[nodiscard]] bool is_entry_stored();
-    /// Returns a keeper whose copy no empty one may replace; 0 if there is none.
-    [[nodiscard]] node_id find_keeper() const;
-    [[nodiscard]] bool has_whole_peer() const noexcept;
-    [[nodiscard]] bool is_damaged() const noexcept;
     [[nodiscard]] bool has_restored_batches(link_id link) const;
     /// Clears `restored_` if it is no longer needed. Precondition: the copy is open.
     void forget_restored_batches();
@@ -245,15 +228,11 @@ private:
     void close(net::monotonic_time now);
     void end_loading();
     void warn_of_absent_holders();
-    void update_wholeness(net::monotonic_time now);
-    void update_record();
-    void watch_for_loss();
+    void update_keeper(net::monotonic_time now);
     void advance_filling(net::monotonic_time now);
     [[nodiscard]] std::optional<link_id> choose_source() const;
     void release_source() noexcept;
     void count_moved(net::monotonic_time now, std::size_t bytes);
-    /// Precondition: the copy has a source.
-    [[nodiscard]] shard_move describe_move() const;
     [[nodiscard]] bool must_keep_copy() const noexcept;
     [[nodiscard]] bool is_handed_over();
     void drop_copy(net::monotonic_time now);
@@ -278,9 +257,7 @@ private:
     bool is_replica_ = false;
     shard_peers peers_;
     std::set<link_id> servers_;
-    /// A keeper, while no whole copy is in sight, and the question that has followed this finding; otherwise 0.
-    node_id missed_ = 0;
-    std::uint64_t missed_question_ = 0;
+    shard_keeper keeper_{space_, number_, peers_};
     /// The result of describe() at the last announce().
     codec::announced_copy announced_;
     bool needs_review_ = true;
@@ -296,7 +273,8 @@ private:
     //   erasing -> no_copy    the drop is durable; at once without a disk
     //
     // Peers see a `filling` copy as codec::copy_stage::empty, and a `filled` one as `loading` or `loaded` (open). A filled
-    // copy need not have objects. Its `standing` in the quorums is independent of all this.
+    // copy need not have objects. Its `standing` in the quorums, and its wholeness (shard_keeper.hpp), have stages of
+    // their own.
     std::variant<no_copy, filling, filled, erasing> life_;
     /// Exists in the stages `filling` and `filled`, until detach(). Shared with its task, once `is_running_`.
     std::shared_ptr<shard_copy> copy_;

@@ -17,6 +17,7 @@
 #include "base/options_check.hpp"
 #include "cluster/list_rules.hpp"
 #include "node/node_metrics.hpp"
+#include "shard/shard_report.hpp"
 #include "transport/admission.hpp"
 #include "transport/mac.hpp"
 #include "transport/rpc_service.hpp"
@@ -350,7 +351,7 @@ net::task<> node_impl::hand_over() {
     restore_.stop();
     shard_.begin_stop();
     // Asked now, since the links of peers that stop, too, are about to close.
-    const bool has_disks = log_ || shard_.has_peer_with_disk();
+    const bool has_disks = log_ || shard_.custody().has_peer_with_disk();
     if (while_stopping_) {
         spawn(while_stopping_());
     }
@@ -380,8 +381,8 @@ net::task<> node_impl::hand_over() {
     const bool is_given_up =
         !has_disks && shard_.life().find_handover()->is_everybody_stopping(expected_peers());
     if (!has_left && !bans_.stays_out() && !is_given_up) {
-        has_lost_writes_ = shard_.loses_writes();
-        for_each_copy([this](shard& copy) { has_lost_writes_ |= copy.loses_writes(); });
+        has_lost_writes_ = shard_.custody().loses_writes();
+        for_each_copy([this](shard& copy) { has_lost_writes_ |= copy.custody().loses_writes(); });
     }
 }
 
@@ -730,17 +731,13 @@ void node_impl::set_leaving(leaving_step step) {
 }
 
 std::string node_impl::leaving_obstacle() const {
-    const std::string unclaimed = placed_.find_unclaimed();
-    if (unclaimed.empty()) {
+    const placed_shards::unclaimed_copy unclaimed = placed_.find_unclaimed();
+    if (unclaimed.name.empty()) {
         return protocols_.leaving_obstacle();
     }
-    // A program cannot open the keyspaces of agents by itself.
-    const bool has_fields = unclaimed.find("'phoenix.fields/") != std::string::npos;
-    return unclaimed + " cannot move until this node opens the keyspace" +
-           (has_fields
-                ? ". Its name ends with the factor of the agents' fields in it: declare a field with that "
-                  "factor again on all nodes, even an unused one"
-                : "");
+    const std::string advice = opening_advice_ ? opening_advice_(unclaimed.keyspace) : "";
+    return unclaimed.name + " cannot move until this node opens the keyspace" +
+           (advice.empty() ? "" : ". " + advice);
 }
 
 // --- Status and administration.
@@ -758,7 +755,7 @@ void node_impl::write_metrics(telemetry::metric_writer& out) {
 node_status node_impl::status(status_scope scope) const {
     node_status now;
     now.memory = memory_;
-    shard_.add_status(now);
+    add_data_status(loop_.now(), shard_, now);
     if (restore_.is_pending() && !shard_.is_stopping()) {
         now.phase = codec::node_phase::loading;
         now.loading_obstacle = describe_loading();
@@ -785,7 +782,7 @@ node_status node_impl::status(status_scope scope) const {
     now.sessions = mesh_.counters();
     now.upgrades = upgrades_.status();
     protocols_.add_status(now);
-    shard_.sum_up(now.convergence);
+    sum_up(shard_, now.convergence);
     return now;
 }
 

@@ -55,6 +55,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
         disk_.emplace(*given.log, options.id, objects_, delta_, members_, [this] { work_.set(); });
         durable_.set_own(&disk_->durable());
         gc_.set_disk(*disk_);
+        custody_.set_disk(*disk_);
     }
     // The host of a placed shard has evidence of its own.
     life_.set_has_data(!members_.list().is_cluster());
@@ -175,7 +176,7 @@ void shard::check() const noexcept {
                    "a fenced, departing or stopping shard accepts no writes", is_fenced_, refuses_writes_,
                    is_stopping());
     PHOENIX_ASSERT(is_loading() || has_loaded_.is_set(), "no caller waits for a shard that has loaded");
-    PHOENIX_ASSERT(is_stopping() || (!is_handed_over_ && !is_over_.is_set()),
+    PHOENIX_ASSERT(is_stopping() || (!custody_.is_stopping() && !is_over_.is_set()),
                    "only a stopping shard hands over");
 }
 
@@ -327,18 +328,18 @@ void shard::advance_life() {
         return;
     }
     const bool was_blocked = life_.is_blocked();
-    const bool were_witnesses_lost = are_witnesses_lost_;
+    const bool was_hopeless = witnesses_.is_hopeless();
     const bool needs_open_peer = !conflict().empty();
     const std::string unheard = life_.has_data()  ? ""
                                 : needs_open_peer ? "a peer that it is in conflict with"
                                                   : host_.unheard_peers();
     if (life_.advance(
             loop_.now(), host_.expected_peers(), needs_open_peer, unheard,
-            [this] { return host_.may_open(); }, awaits_repair() ? missing_witnesses() : "")) {
+            [this] { return host_.may_open(); }, awaits_repair() ? witnesses_.ask_missing() : "")) {
         work_.set();
         return life_.is_over() ? end_stopping() : end_loading();
     }
-    if (life_.is_blocked() && (!was_blocked || (are_witnesses_lost_ && !were_witnesses_lost))) {
+    if (life_.is_blocked() && (!was_blocked || (witnesses_.is_hopeless() && !was_hopeless))) {
         const std::string obstacle = loading_obstacle();
         log(net::log_level::warning, "loading_blocked", "this node keeps loading, because " + obstacle,
             {{"node", self().node}, {"reason", obstacle}});
@@ -351,21 +352,6 @@ std::string shard::conflict() const {
                : host_.loading_obstacle();
 }
 
-[[gnu::cold]] std::string shard::missing_witnesses() {
-    const std::optional<std::vector<node_id>> missing = reads_.find_missing_witnesses(witnesses_);
-    // Such a member waits for this node in turn, so only an operator can end the wait.
-    const auto is_lost = [this](node_id node) {
-        const auto& rows = members_.list().rows();
-        const auto row = rows.find(node);
-        const bool is_in_doubt = row != rows.end() && row->second.may_lack_writes();
-        return std::ranges::any_of(delta_.acks().links(), [&](const auto& each) {
-            return each.second.peer.node == node && (is_in_doubt || each.second.empty_hops > 0);
-        });
-    };
-    are_witnesses_lost_ = missing && !missing->empty() && std::ranges::all_of(*missing, is_lost);
-    return !missing ? "" : missing->empty() ? "a peer" : describe_nodes(*missing);
-}
-
 std::string shard::loading_obstacle() const {
     if (!is_loading()) {
         return {};
@@ -373,18 +359,8 @@ std::string shard::loading_obstacle() const {
     if (std::string found = conflict(); !found.empty() || life_.awaited().empty()) {
         return found;
     }
-    if (awaits_repair() && are_witnesses_lost_) {
-        return fmt::format(
-            "its data is damaged ({}), and too few members are intact to show that no confirmed write is "
-            "lost. No member is absent, so waiting will not help. To accept a possible loss, stop this node, "
-            "and repair the directory (repair_directory, or phoenix-admin). New, emptied or damaged: {}",
-            disk_->damage(), life_.awaited());
-    }
     if (awaits_repair()) {
-        return fmt::format(
-            "its data is damaged ({}), and it waits for intact data from {}. To go on without that, "
-            "repair the directory (repair_directory, or phoenix-admin)",
-            disk_->damage(), life_.awaited());
+        return witnesses_.explain(disk_->damage(), life_.awaited());
     }
     return fmt::format("it has no data of its own, and waits for {}. If a peer will never come, drop it "
                        "(node_admin::stop_dialling; also from a fixed member list), or "
@@ -437,12 +413,7 @@ void shard::begin_stop() {
     }
     delta_.request_acks();
     life_.stop(loop_.now());
-    if (!disk_) {
-        // A peer that stops, too, may close its link before the handover ends.
-        is_handed_over_ = std::ranges::any_of(progress().links(), [this](const auto& each) {
-            return durable_.is_durable_at(each.second.peer, delta_.joined());
-        });
-    }
+    custody_.begin_stop();
     has_loaded_.set();
     work_.set();
     log(net::log_level::info, "stopping", "stopping once a peer has everything that this node has",
@@ -457,42 +428,8 @@ void shard::end_stopping() {
                         disk_ ? "peers get them when this node returns" : "they may be lost with this node"),
             {{"node", self().node}, {"batches", left}});
     }
-    // This node's own disk does not count yet: only its last sync shows whether the directory is still there.
-    const handover& stopping = *life_.find_handover();
-    const auto keeps_data = [this](const peer_link& link) {
-        return handover::can_take_over(progress(), link) ||
-               (!disk_ && durable_.is_durable_at(link.peer, delta_.joined()));
-    };
-    is_handed_over_ = is_handed_over_ || stopping.is_delivered() ||
-                      handover::undelivered(progress(), delta_.joined(), {}, keeps_data) == 0;
+    custody_.end_stop(*life_.find_handover());
     is_over_.set();
-}
-
-[[gnu::cold]] bool shard::has_peer_with_disk() const {
-    return std::ranges::any_of(progress().links(), [this](const auto& each) {
-        return durable_.is_durable_at(each.second.peer, {});
-    });
-}
-
-batch_vector shard::writes_so_far() {
-    close_batch();
-    // As in begin_stop(), a disk keeps the changes that have arrived without their batches.
-    return disk_ && !disk_->is_lost() ? delta_.joined() : delta_.covered();
-}
-
-[[gnu::cold]] bool shard::would_lose(const batch_vector& batches,
-                                     const std::function<bool(node_id)>& stays) const {
-    const auto counts = [&](const peer_link& link) {
-        return handover::can_take_over(progress(), link) && stays(link.peer.node);
-    };
-    batch_vector saved = disk_ && !disk_->is_lost() ? disk_->durable().entries() : batch_vector();
-    return !is_cache_ && handover::undelivered(progress(), batches, std::move(saved), counts) > 0;
-}
-
-[[gnu::cold]] bool shard::loses_writes() const {
-    const handover* const stopping = life_.find_handover();
-    return stopping != nullptr && !is_handed_over_ && !is_cache_ &&
-           would_lose(delta_.joined(), [](node_id) { return true; });
 }
 
 net::task<> shard::until_handed_over() {
@@ -693,65 +630,6 @@ net::task<result<transfer_status>> shard::request_full_sync(node_id peer) {
     work_.set();
     co_await shared->finished.wait();
     co_return shared->synced;
-}
-
-// --- Status.
-
-convergence_status shard::convergence() const {
-    convergence_status result = repair_.status();
-    sum_up(result);
-    return result;
-}
-
-void shard::sum_up(convergence_status& result) const {
-    const std::vector<node_id> members = others().other_members();
-    result.other_members = members.size();
-    result.converged_members = 0;
-    for (peer_convergence& row : result.peers) {
-        row.differing_ratio = static_cast<double>(row.differing_objects) /
-                              static_cast<double>(std::max<std::uint64_t>(result.objects, 1));
-        // Of several processes with one node id, only the latest counts.
-        const known_peer* const latest = others().find_latest(row.peer.node);
-        if (row.state == agreement::equal && latest != nullptr && latest->replica == row.peer &&
-            std::ranges::binary_search(members, row.peer.node)) {
-            ++result.converged_members;
-        }
-    }
-}
-
-gc_status shard::collection() const {
-    return gc_.status(loop_.now());
-}
-
-std::vector<logged_update> shard::recent_updates(std::size_t count) const {
-    const net::monotonic_time now = loop_.now();
-    return updates_.last(count, self().node, delta_.joined(), now, clocks_.at(now));
-}
-
-void shard::add_status(node_status& status) const {
-    status.self = objects_.self();
-    status.phase = life_.phase();
-    status.loading_obstacle = loading_obstacle();
-    status.lenient_starts = lenient_starts_;
-    status.is_fenced = is_fenced_;
-    status.is_time_provisional = objects_.is_time_provisional();
-    status.objects = objects_.size();
-    status.pending_objects = objects_.pending();
-    status.buffered_bytes = delta_.log().bytes();
-    status.buffered_batches = delta_.log().batches();
-    status.evicted_batches = delta_.log().evicted();
-    status.receives_transfer = delta_.is_receiving_transfer();
-    status.convergence = convergence();
-    status.gc = collection();
-    status.memory.batches.used = delta_.log().bytes();
-    status.memory.gc.used = gc_.copied_bytes();
-    status.memory.types = gc_.census().types();
-    for (const type_memory& each : status.memory.types) {
-        status.memory.objects_used += each.bytes;
-    }
-    status.memory.auxiliary = gc_.census().auxiliary();
-    status.memory.is_full = objects_.is_memory_full();
-    status.delta = delta_.counters();
 }
 
 } // namespace phoenix::replication::detail

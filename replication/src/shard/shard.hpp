@@ -16,7 +16,7 @@
 //
 // A shard owns the store, deltas, repair, garbage collection, expiry, persistence, notifications and consistency
 // levels. It is given the members, the cluster's clock and a log. Beyond these, it knows its node only as a
-// shard_host. Use it only on the loop's thread.
+// shard_host. shard_report.hpp describes its status. Use it only on the loop's thread.
 #pragma once
 
 #include <phoenix/net/event.hpp>
@@ -26,12 +26,14 @@
 
 #include "shard/consistency/read_tracker.hpp"
 #include "shard/consistency/token_tracker.hpp"
+#include "shard/consistency/witness_wait.hpp"
 #include "shard/consistency/write_tracker.hpp"
 #include "shard/gc/garbage_collector.hpp"
 #include "shard/notifier.hpp"
 #include "shard/progress/life_cycle.hpp"
 #include "shard/progress/shard_clock.hpp"
 #include "shard/repair/anti_entropy.hpp"
+#include "shard/write_custody.hpp"
 #include "transport/rpc_service.hpp"
 
 #include <functional>
@@ -188,6 +190,9 @@ public:
     /// See node_admin::loading_obstacle().
     [[nodiscard]] std::string loading_obstacle() const;
 
+    /// See node_status::lenient_starts.
+    [[nodiscard]] std::uint64_t lenient_starts() const noexcept { return lenient_starts_; }
+
     /// See node::caught_up().
     [[nodiscard]] net::task<> caught_up();
     /// Returns to the phase `loading`, and stays there until life_cycle::load_again() is called.
@@ -197,20 +202,9 @@ public:
     /// Waits until that handover has ended.
     [[nodiscard]] net::task<> until_handed_over();
 
-    /// Closes the open batch, and returns the batches that a stop would have to hand over now.
-    [[nodiscard]] batch_vector writes_so_far();
-    /// True if some of these batches would be lost with this process: they are neither on its disk, nor at a peer that
-    /// can take them over, and for which `stays` is true.
-    [[nodiscard]] bool would_lose(const batch_vector& batches,
-                                  const std::function<bool(node_id)>& stays) const;
-    /// True if the shard has begun to stop, and would_lose() data that its handover has not delivered.
-    [[nodiscard]] bool loses_writes() const;
-    /// True if a linked peer keeps its copy on a disk.
-    [[nodiscard]] bool has_peer_with_disk() const;
-
-    /// The loss of a cache is no loss of writes.
+    /// See write_custody::set_cache().
     void set_cache(bool is_cache) noexcept {
-        is_cache_ = is_cache;
+        custody_.set_cache(is_cache);
         members_.list().closings().set_cache(is_cache);
     }
 
@@ -262,19 +256,12 @@ public:
 
     [[nodiscard]] net::task<> throttle();
     [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer);
-    [[nodiscard]] std::vector<logged_update> recent_updates(std::size_t count) const;
 
     /// See client_host::watch_level().
     [[nodiscard]] std::function<std::optional<acknowledgements>()> watch_level(const object_type& type,
                                                                                consistency_level wanted);
-    /// Fills in the fields that describe the data, as opposed to links and members.
-    void add_status(node_status& status) const;
     /// Asks the peers that have not reported all batches of this node (ack_exchange::await).
     void await_reports();
-    [[nodiscard]] convergence_status convergence() const;
-    /// Computes the ratios and the numbers of members from the other fields.
-    void sum_up(convergence_status& result) const;
-    [[nodiscard]] gc_status collection() const;
 
     // --- The parts.
 
@@ -299,7 +286,11 @@ public:
 
     [[nodiscard]] anti_entropy& repairs() noexcept { return repair_; }
 
+    [[nodiscard]] const anti_entropy& repairs() const noexcept { return repair_; }
+
     [[nodiscard]] barriers& rounds() noexcept { return barriers_; }
+
+    [[nodiscard]] const garbage_collector& collector() const noexcept { return gc_; }
 
     [[nodiscard]] closings& closer() noexcept { return gc_.closer(); }
 
@@ -311,6 +302,8 @@ public:
     [[nodiscard]] persistence* disk() noexcept { return disk_ ? &*disk_ : nullptr; }
 
     [[nodiscard]] const durable_vectors& durable() const noexcept { return durable_; }
+
+    [[nodiscard]] const write_custody& custody() const noexcept { return custody_; }
 
     [[nodiscard]] notifier& subscribers() noexcept { return subscribers_; }
 
@@ -361,8 +354,6 @@ private:
         return disk_ && disk_->is_damaged() && is_loading() && !id_.is_placed();
     }
 
-    /// Names the members that must still supply their data, since this node has lost some; empty if there are none.
-    [[nodiscard]] std::string missing_witnesses();
     void end_loading();
     void end_stopping();
     /// Counts a frame as progress of loading if it has continued a transfer or a large batch.
@@ -399,9 +390,8 @@ private:
     garbage_collector gc_;
     notifier subscribers_;
     read_tracker reads_{loop_, delta_, quorum_, work_};
-    read_tracker::poll witnesses_;
-    /// True if every member that missing_witnesses() has named is linked, but cannot vouch for its data.
-    bool are_witnesses_lost_ = false;
+    witness_wait witnesses_{delta_, reads_};
+    write_custody custody_{delta_, durable_};
     update_log updates_;
     net::event batch_filled_;
     net::event unthrottled_;
@@ -417,9 +407,6 @@ private:
     /// tick of their own.
     bool is_collecting_ = false;
     bool is_yield_requested_ = false;
-    bool is_cache_ = false;
-    /// True if peers are known to keep all data of this stopping shard. Their links may close before the process ends.
-    bool is_handed_over_ = false;
     /// Two independent reasons to refuse writes. Each can end while the other lasts: see set_fenced() and
     /// refuse_writes().
     bool is_fenced_ = false;
