@@ -261,14 +261,13 @@ void list_exchange::tick(net::monotonic_time now, protocol_output& out) {
     if (is_leaving_ && !has_handed_over_) {
         advance_leaving();
     } else if (is_handing_over() && try_hand_over()) {
-        // The members with data on disk have changed, or a member has lost the data, so the last round is repeated.
+        // The members with data on disk have changed, or a member has restarted, so the last round is repeated.
         try_confirm_disks();
     }
     const std::uint64_t claim = node_->holders().claim();
     if (std::exchange(claim_seen_, claim) != claim || retry_due_ <= now) {
         const std::optional<codec::list_row> wanted = own_request();
-        const bool will_ask = wanted || (has_handed_over_ && !has_left());
-        retry_due_ = will_ask ? net::later(now, retry_interval) : net::no_deadline;
+        retry_due_ = wanted ? net::later(now, retry_interval) : net::no_deadline;
         if (wanted) {
             request(*wanted);
         }
@@ -474,6 +473,10 @@ bool list_exchange::try_confirm_disks() {
         return false;
     }
     confirmed_disks_ = hash_other_disks(current_, self_);
+    confirmed_processes_.clear();
+    for (const node_id node : others_->other_members()) {
+        confirmed_processes_.push_back({node, others_->incarnation_of(node)});
+    }
     retry_due_ = {};
     return true;
 }
@@ -483,7 +486,10 @@ bool list_exchange::is_handing_over() const {
         return is_leaving_;
     }
     // The removal may have to wait for the voters. If members restart empty meanwhile, only this node has the data.
-    return !has_left() && (!is_delivered() ||
+    const auto has_restarted = [this](const crdt::replica_id& process) {
+        return others_->incarnation_of(process.node) > process.incarnation;
+    };
+    return !has_left() && (std::ranges::any_of(confirmed_processes_, has_restarted) ||
                            (node_->keeps_data() && confirmed_disks_ != hash_other_disks(current_, self_)));
 }
 
@@ -497,10 +503,6 @@ bool list_exchange::try_hand_over() {
     if (!to_hand_over_) {
         to_hand_over_ = node_->refuse_writes();
     }
-    return is_delivered();
-}
-
-bool list_exchange::is_delivered() const {
     // A newcomer must join first, since only members exchange data.
     if (!to_hand_over_ || !has_member(current_, self_)) {
         return false;

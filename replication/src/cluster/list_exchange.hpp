@@ -164,12 +164,10 @@ private:
     /// Logs a warning once this node has asked to join for a long time.
     void watch_joining(bool has_asked, protocol_output& out);
     void advance_leaving();
-    /// Returns true, and sets `confirmed_disks_`, if enough disks have `to_hand_over_`.
+    /// Returns true, and sets `confirmed_disks_` and `confirmed_processes_`, if enough disks have `to_hand_over_`.
     bool try_confirm_disks();
-    /// Sets `to_hand_over_` if it is missing, and returns is_delivered().
+    /// Sets `to_hand_over_` if it is missing. Returns true once enough members have these batches.
     [[nodiscard]] bool try_hand_over();
-    /// True if `to_hand_over_` is set, and the present processes of enough members have these batches.
-    [[nodiscard]] bool is_delivered() const;
     /// True if all linked nodes among `members` pass the test, and so does a majority of `members`.
     [[nodiscard]] bool is_held_by(const std::vector<node_id>& members,
                                   const std::function<bool(node_id)>& holds) const;
@@ -212,8 +210,9 @@ private:
     std::optional<batch_vector> to_hand_over_;
     bool is_in_second_round_ = false;
     bool has_handed_over_ = false;
-    /// The value of hash_other_disks() at the end of the handover.
+    /// The value of hash_other_disks() at the end of the handover, and the processes of the other members then.
     std::uint64_t confirmed_disks_ = 0;
+    std::vector<crdt::replica_id> confirmed_processes_;
     /// False as long as no link or list has changed since the last tick().
     bool is_unsettled_ = false;
 };

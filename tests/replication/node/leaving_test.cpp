@@ -289,6 +289,31 @@ BOOST_AUTO_TEST_CASE(a_durable_write_survives_a_power_failure_right_after_its_no
     BOOST_TEST(holds(staying, "last"));
 }
 
+BOOST_AUTO_TEST_CASE(a_leaving_node_waits_again_for_a_disk_that_was_replaced_before_its_removal) {
+    lab here;
+    here.bootstrap({disk, disk, disk_with_data, disk_with_data});
+    test_node& staying = here[4];
+    const test_node& leaving = here[5];
+    put(leaving, "last");
+    here.world.run_for(1s);
+    here.world.kill(here.machine(2));
+    here.world.kill(here.machine(3));
+    here.world.run_for(10s);
+    BOOST_TEST_REQUIRE(is_outcome(here.await(leaving, list_of(leaving).leave(1s)), unknown, "the voters"));
+
+    here.world.isolate(staying.machine());
+    staying.options.directory += "-new";
+    here.restart(staying);
+    here.world.run_for(1s);
+    here.world.stall_disk(staying.machine(), 30s);
+    here.world.rejoin(staying.machine());
+    here.world.run_for(10s);
+    here.world.start(here.machine(2));
+    BOOST_TEST(
+        is_outcome(here.await(leaving, list_of(leaving).leave(10s)), unknown, "node 4 has not confirmed"));
+    BOOST_TEST(here.await(leaving, list_of(leaving).leave(30s)).is_ok());
+}
+
 BOOST_AUTO_TEST_CASE(the_last_node_with_data_on_disk_cannot_leave) {
     lab here;
     here.bootstrap({disk_with_data, memory});
