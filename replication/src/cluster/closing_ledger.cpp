@@ -21,11 +21,14 @@ namespace {
     return copy.is_excused || (!has_old_directory && std::ranges::none_of(copy.origins, is_old));
 }
 
-[[nodiscard]] bool has_missed(const closing_standing& copy, const closing& other) {
+[[nodiscard]] bool has_missed(const closing_standing& copy, const closing& completed) {
+    // All holders have promised the closing, even if a standing does not show it. A report may be older than the
+    // promise, and a holder that has not heard of the completion replaces its promise by that for the next closing.
+    const bool has_promised =
+        copy.promised == completed.id || (completed.has(copy.process) && copy.broken != completed.id);
     // A higher id alone proves nothing: it may stem from nodes that had all lost their memory.
-    const bool has_successor = copy.completed > other.id && other.ended.leq(copy.ended);
-    return copy.completed != other.id && copy.promised != other.id && !has_successor &&
-           !is_new_to(copy, other);
+    const bool has_successor = copy.completed > completed.id && completed.ended.leq(copy.ended);
+    return copy.completed != completed.id && !has_promised && !has_successor && !is_new_to(copy, completed);
 }
 
 /// True if the holders of a closing knew neither this copy nor any of its data, as when emptied nodes were alone. The
@@ -194,9 +197,7 @@ closing_state closing_ledger::report(copy_contents here) const {
 }
 
 bool closing_ledger::refuses(const closing_standing& peer) const {
-    // A holder has promised, even if its report was made before that and took a slower way.
-    const bool has_promised = completed_.has(peer.process) && peer.broken != completed_.id;
-    return !has_promised && has_missed(peer, completed_);
+    return has_missed(peer, completed_);
 }
 
 bool closing_ledger::is_promise_void(const closing_standing& peer) const {

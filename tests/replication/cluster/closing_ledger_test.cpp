@@ -107,6 +107,20 @@ BOOST_FIXTURE_TEST_CASE(a_late_report_of_a_holder_costs_nobody_anything, three_h
     BOOST_TEST((one.hear(three) == accepted));
 }
 
+BOOST_FIXTURE_TEST_CASE(a_holder_that_has_promised_the_next_closing_has_not_missed_this_one, three_holders) {
+    // Node 1 leaves the cluster before it can tell the others that its closing has completed.
+    two.promise(offer);
+    one.close(offer);
+    const closing next = closing_of(2, {{2, 20}, {3, 10}}, {{1, 10}, {2, 10}});
+    two.promise(next);
+    // A newcomer inherits the closing from node 1, and brings it to the others.
+    ledger_copy added({4, 30});
+    BOOST_TEST_REQUIRE(can_link(one, added));
+    BOOST_TEST(can_link(two, added));
+    BOOST_TEST((two.ledger.completed().id == offer.id));
+    BOOST_TEST(two.ledger.complete(next.id));
+}
+
 BOOST_FIXTURE_TEST_CASE(a_new_node_inherits_the_promise_and_gets_no_batches_from_before_it, three_holders) {
     one.promise(offer);
     three.close(offer);
