@@ -509,6 +509,15 @@ void node_impl::set_tick_timer() {
     next_tick_.set(tick_due_);
 }
 
+close_reason node_impl::close_reason_for(const session& which, const protocol_output::failed_link& failed) {
+    if (failed.is_violation) {
+        return close_reason::protocol_violation;
+    }
+    const bool is_about_closing =
+        list_.is_outdated() || shard_.closer().is_refused(protocol_host::link_of(which));
+    return is_about_closing ? close_reason::outdated : close_reason::too_slow;
+}
+
 net::event& node_impl::work_after(codec::frame_kind received) noexcept {
     switch (received) {
     case codec::frame_kind::batch:

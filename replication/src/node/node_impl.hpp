@@ -190,6 +190,8 @@ private:
     void exchange_batches();
     void tick_raft();
     void set_tick_timer();
+    [[nodiscard]] close_reason close_reason_for(const session& which,
+                                                const protocol_output::failed_link& failed);
     /// Asserts the invariants that hold after each tick.
     void check() const noexcept;
     /// Returns the event for the protocols that a frame of this kind concerns.
@@ -371,8 +373,7 @@ private:
     protocol_host protocols_;
     const protocol_host::closer close_failed_ = [this](session& which,
                                                        const protocol_output::failed_link& failed) {
-        mesh_.close(which, failed.is_violation ? close_reason::protocol_violation : close_reason::too_slow,
-                    failed.why);
+        mesh_.close(which, close_reason_for(which, failed), failed.why);
     };
     telemetry::registry metrics_{[this](const std::string& what) {
         loop_.log(net::log_level::error, node_component, "collector_failed", what,

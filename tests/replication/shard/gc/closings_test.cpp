@@ -17,6 +17,7 @@
 #include <optional>
 #include <string>
 #include <system_error>
+#include <utility>
 
 namespace phoenix::replication::testing {
 
@@ -116,6 +117,29 @@ BOOST_AUTO_TEST_CASE(an_old_directory_keeps_its_data_and_stays_out_until_its_rol
     here.world.run_for(10s);
     BOOST_TEST((!here[3]->is_loading() && here.hits(3)->value() == 3));
     BOOST_TEST(std::ranges::count(here.await(3, net::list_directory("/")), "rollback-accepted") == 0);
+}
+
+BOOST_AUTO_TEST_CASE(a_link_that_is_refused_for_a_closing_does_not_end_as_too_slow) {
+    closing_trio here("/");
+    here.hits(3).update([](auto counter) { counter.increment(); });
+    here.world.run_for(2s);
+    // Node 3 loses its data, and runs a closing of its own.
+    here.world.isolate(here.machine(3));
+    const auto peers = std::exchange(here[3].options.peers, {});
+    here[3].options.directory = "/later";
+    for (int life = 0; life < 2; ++life) {
+        here.restart_at_once(here[3]);
+        here.world.run_for(2s);
+        here.hits(3).update([](auto counter) { counter.increment(); });
+        here.world.run_for(30s);
+    }
+    here[3].options.peers = peers;
+    here.restart_at_once(here[3]);
+    here.world.rejoin(here.machine(3));
+    here.world.run_for(10s);
+    BOOST_TEST_REQUIRE(here[1].has_event("closing_refusal"));
+    BOOST_TEST(here[1].has_said("outdated data: node 3 belongs to nodes that lost their data"));
+    BOOST_TEST(!here[1].has_said("too slow: node 3"));
 }
 
 BOOST_AUTO_TEST_CASE(a_voter_with_an_old_directory_does_not_vote) {
