@@ -51,6 +51,27 @@ BOOST_AUTO_TEST_CASE(a_newcomer_needs_only_the_address_of_any_member) {
     BOOST_TEST(list_of(here[1]).status().voters == (ids{1, 2, 4}));
 }
 
+BOOST_AUTO_TEST_CASE(a_newcomer_keeps_its_own_data_however_long_it_waits_to_join) {
+    lab here;
+    here.bootstrap({memory});
+    test_node& third = here.add_host(disk_with_data);
+    put(third, "early");
+    here.world.run_for(2s);
+
+    // Without a link to the leader, node 3 cannot join. It still tells node 2 that its first process has ended.
+    here.cut_link(1, 3);
+    third.options.peers = {here[2].address()};
+    here.restart_at_once(third);
+    here.world.run_for(20s);
+    BOOST_TEST_REQUIRE(listed_by(third) == (ids{1, 2}));
+    BOOST_TEST(!has_logged(third, "data_outdated"));
+
+    here.heal();
+    here.world.run_for(20s);
+    BOOST_TEST(listed_by(here[1]) == (ids{1, 2, 3}));
+    BOOST_TEST(holds(here[1], "early"));
+}
+
 BOOST_AUTO_TEST_CASE(outdated_lists_do_not_pile_up_in_memory) {
     lab here;
     here.bootstrap({disk, disk});

@@ -25,6 +25,25 @@ constexpr std::size_t report_bytes_per_origin = 128;
         emptied, other);
 }
 
+/// True if a node exchanges no data with this one, because a Raft-managed list lacks it.
+[[nodiscard]] bool is_held_back(const member_list& members, node_id node) noexcept {
+    return members.number() != 0 && !members.is_listed(node);
+}
+
+/// Returns the report with only those ended incarnations that are also in `known`. That does not change the verdict,
+/// which compares them with those of a closing that this node has completed.
+[[nodiscard]] closing_state without_news(closing_state report, const crdt::dot_vector& known) {
+    const crdt::dot_vector reported = std::exchange(report.standing.ended, {});
+    for (const crdt::dot_vector* const ended : {&reported, &known}) {
+        for (const crdt::dot_vector::entry& each : *ended) {
+            if (reported.is_closed(each.replica) && known.is_closed(each.replica)) {
+                report.standing.ended.advance(each.replica, crdt::dot_vector::closed);
+            }
+        }
+    }
+    return report;
+}
+
 } // namespace
 
 std::string describe_outdated(node_id node) {
@@ -106,7 +125,12 @@ void closings::receive_state(net::monotonic_time now, link_id link, const closin
         }
     }
     watch_members();
-    switch (ledger_.receive(contents(), theirs)) {
+    // A newcomer may have batches of the incarnations that it reports as ended, and cannot deliver them yet. A closing
+    // of these would lock it out. So they count only once it is a member, in watch_members().
+    const closing_verdict verdict = is_held_back(members_, from.peer.node)
+                                        ? ledger_.receive(contents(), without_news(theirs, ledger_.ended()))
+                                        : ledger_.receive(contents(), theirs);
+    switch (verdict) {
     case closing_verdict::self_is_outdated:
         members_.mark_outdated();
         return refuse(now, link, describe_outdated(members_.self()));
@@ -246,6 +270,13 @@ void closings::watch_members() {
         if (const std::uint64_t before = std::exchange(incarnations_[node], row.incarnation);
             before != 0 && before < row.incarnation) {
             ledger_.note_ended({node, before}, false);
+        }
+    }
+    for (const auto& [id, link] : links_) {
+        if (link.standing && !is_held_back(members_, link.peer.node)) {
+            for (const crdt::dot_vector::entry& each : link.standing->ended) {
+                ledger_.note_ended(each.replica, true);
+            }
         }
     }
 }
