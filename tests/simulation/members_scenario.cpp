@@ -50,8 +50,6 @@ struct member_process {
     replication::member_service* members = nullptr;
     net::event stop_wanted;
     net::event leave_wanted;
-    /// True if the latest list has lacked this node at some time during the process.
-    bool was_off_list = false;
     /// The nodes that this process must remove.
     std::map<std::uint64_t, departure> removals;
 };
@@ -68,6 +66,10 @@ struct member_machine : test_node {
     bool is_isolated = false;
     /// True if the machine was removed and never returns.
     bool is_gone = false;
+    /// True if it was off the list when it was last isolated. Its request to join may still be granted afterwards.
+    bool may_join_late = false;
+    /// True from the time when the latest list lacks this node until it has had open links to all members at once.
+    bool is_joining = true;
     /// The number of directories for objects that it has given up, and the last incarnation that used one of them.
     std::size_t volumes = 0;
     std::uint64_t emptied_after = 0;
@@ -304,7 +306,8 @@ private:
     [[nodiscard]] net::task<> administer(member_machine& own) {
         member_process& process = *own.process;
         for (;;) {
-            process.was_off_list = process.was_off_list || !judge_.members().contains(own.id);
+            own.is_joining =
+                !judge_.members().contains(own.id) || (own.is_joining && !is_linked_to_all(process));
             co_await net::sleep_for(200ms);
             if (own.id == 1 && process.members->status().number == 0) {
                 const replication::result<std::uint64_t> founded = co_await process.members->bootstrap();
@@ -316,6 +319,12 @@ private:
                 own.note("removes node " + std::to_string(next.key()) + ": " + text_of(removed));
             }
         }
+    }
+
+    [[nodiscard]] bool is_linked_to_all(const member_process& process) const {
+        const replication::members_status status = process.members->status();
+        return status.number == judge_.latest() &&
+               std::ranges::all_of(status.members, [](const auto& each) { return each.list.has_value(); });
     }
 
     [[nodiscard]] static net::task<> leave_when_told(member_machine& own) {
@@ -378,10 +387,10 @@ private:
     }
 
     /// A node that is off the list may hear of a closing before it hears of its ban, and even while its request to join is
-    /// being granted. A node that stays a member must never be refused.
+    /// being granted. It is then refused after each restart, too. A node that stays a member must never be refused.
     [[nodiscard]] bool is_shut_out(const member_machine& own) const {
         return own->admin().is_banned() ||
-               ((own.process->was_off_list || !judge_.members().contains(own.id)) &&
+               ((own.is_joining || !judge_.members().contains(own.id)) &&
                 own->admin().loading_obstacle().find("closing") != std::string::npos);
     }
 
@@ -428,6 +437,7 @@ private:
     /// Isolates a node, whose clients go on writing, and may try to remove it.
     void send_away(member_machine& own, bool is_for_good) {
         own.is_isolated = true;
+        own.may_join_late = !judge_.members().contains(own.id);
         world_.isolate(own.machine());
         if (own.id != 1 && (is_for_good || random_.below(2) == 0)) {
             const departure kind = random_.below(2) == 0 ? departure::for_good : departure::with_loss;
@@ -459,6 +469,9 @@ private:
     void attend(member_machine& own) {
         if (own.is_wanted || own.id == 1) {
             switch_on(own);
+        }
+        if (own.is_gone && own.may_join_late && judge_.members().contains(own.id)) {
+            ask_to_remove(own, departure::with_loss);
         }
         if (!own.is_running()) {
             return;
@@ -560,7 +573,8 @@ private:
         }
         if (status.gc.removed_objects != 0) {
             return "has not forgotten all deleted keys, and waits for node " +
-                   std::to_string(status.gc.blocked_by);
+                   std::to_string(status.gc.blocked_by != 0 ? status.gc.blocked_by
+                                                            : status.gc.fold_blocked_by);
         }
         const auto all = own->admin().acknowledged({}, replication::consistency_level::all);
         if (all.value.nodes.size() + all.value.missing.size() != judge_.members().size()) {
