@@ -273,7 +273,8 @@ void closings::watch_members() {
         }
     }
     for (const auto& [id, link] : links_) {
-        if (link.standing && !is_held_back(members_, link.peer.node)) {
+        if (link.standing && !link.standing->ended.leq(ledger_.ended()) &&
+            !is_held_back(members_, link.peer.node)) {
             for (const crdt::dot_vector::entry& each : link.standing->ended) {
                 ledger_.note_ended(each.replica, true);
             }
