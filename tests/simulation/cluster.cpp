@@ -259,7 +259,7 @@ net::task<> cluster::write(member& own) {
         }
         if (own->admin().is_fenced() && !shape_.is_orderly) {
             // This process refuses writes, since an earlier one had a higher incarnation. Restart it like a supervisor.
-            ++restarts_;
+            ++forced_ends_;
             cluster_.restart_later(own, 1s);
             co_return;
         }
@@ -381,6 +381,7 @@ void cluster::dismiss(std::size_t index) noexcept {
 void cluster::abandon(std::size_t index) {
     dismiss(index);
     shape_.is_orderly = false;
+    ++forced_ends_;
     world_.kill(cluster_[index + 1].machine());
 }
 

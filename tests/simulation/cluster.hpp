@@ -163,10 +163,10 @@ public:
 
     [[nodiscard]] std::string describe_nodes() const;
 
-    /// Number of processes that crashed, or that were restarted because a process with the same node id had a later
-    /// incarnation (node_admin::is_fenced()). Each may have lost changes that no other node had.
+    /// Number of processes that crashed, were abandoned, or were restarted because a process with the same node id had a
+    /// later incarnation (node_admin::is_fenced()). Each may have lost changes that no other node had.
     [[nodiscard]] std::uint64_t losses_possible() const noexcept {
-        return restarts_ + world_.counted().crashes;
+        return forced_ends_ + world_.counted().crashes;
     }
 
     /// Number of batches that running nodes have sent, plus the duplicates that they have received.
@@ -225,7 +225,7 @@ private:
     std::uint64_t commits_ = 0;
     bool is_writing_ = true;
     std::uint64_t writes_ = 0;
-    std::uint64_t restarts_ = 0;
+    std::uint64_t forced_ends_ = 0;
     /// Value of losses_possible() when expect_no_loss() was called.
     std::uint64_t losses_expected_ = 0;
     scenario_cluster<member> cluster_;

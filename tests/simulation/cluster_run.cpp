@@ -50,9 +50,12 @@ std::string fall_silent(cluster& nodes) {
     return nodes.judge();
 }
 
-std::string heal(cluster& nodes, net::nanoseconds& healing) {
+std::string heal(cluster& nodes, const cluster_course& course, net::nanoseconds& healing) {
     const net::nanoseconds calm_since = nodes.world().elapsed();
     nodes.blame(nodes.repeat(healing_max, [&] {
+        if (course.attend) {
+            course.attend(nodes);
+        }
         nodes.world().run_for(step);
         return nodes.judge();
     }));
@@ -107,7 +110,7 @@ net::sim::outcome run_cluster(const net::sim::run_options& options, const net::s
         nodes.stop_writing();
         nodes.expect_no_loss();
         nodes.world().calm();
-        wrong = heal(nodes, healing);
+        wrong = heal(nodes, course, healing);
     }
     if (wrong.empty() && course.judge) {
         wrong = course.judge(nodes);

@@ -18,6 +18,8 @@ struct cluster_course {
     std::function<void(cluster&)> disturb = {};
     /// Called once, after the time `faulty` has passed. Writes and faults continue until this function returns.
     std::function<void(cluster&)> finish = {};
+    /// Called repeatedly while the cluster recovers, to do what an operator must do.
+    std::function<void(cluster&)> attend = {};
     /// Called after the cluster has recovered. Returns an error, or an empty string.
     std::function<std::string(const cluster&)> judge = {};
 };

@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <string>
 #include <utility>
 
 namespace phoenix::simulation {
@@ -101,6 +102,15 @@ net::sim::outcome run_durable(const net::sim::run_options& options) {
                 nodes.world().start(nodes.at(0));
             }
             nodes.world().run_for(100ms);
+        };
+        // The file `length` lags behind the journal, so damage can drop the last records without a trace, and with them
+        // a closing. The members then refuse that directory, and the operator gives it up.
+        course.attend = [](cluster& nodes) {
+            const replication::node* const damaged = nodes.peer(0);
+            if (damaged != nullptr &&
+                damaged->admin().loading_obstacle().find("closing") != std::string::npos) {
+                nodes.abandon(0);
+            }
         };
     }
     course.judge = [&](const cluster& nodes) {
