@@ -4,6 +4,9 @@ The Raft log is in memory. It grows to 100,000 entries, and is then replaced by 
 an hour for that, so the log would look like a leak. Each measurement therefore writes consensus keys until the peer has
 just taken a snapshot. The peers receive these writes in turn, so that all have the same buffers in each measurement.
 The leader uses about 0.8 MiB more than a follower, so only samples of equal roles are compared.
+
+A peer with a disk also keeps its last 65,536 batches, which take about 30 MiB. The load needs more than half an hour to
+make that many. So each measurement first replaces all of them by batches of one size.
 """
 
 import itertools
@@ -17,6 +20,7 @@ from judge import expect, say
 from raft_group import send_concurrently
 
 BURST = 1000
+LOGGED_BATCHES_MAX = 65_536
 MIB = 1 << 20
 # A later figure may exceed the early one by this much. The resident size also depends on fragmentation.
 USED_SLACK, RESIDENT_SLACK = 2 * MIB, 12 * MIB
@@ -28,6 +32,17 @@ def snapshot_index(peer):
     return float(re.search(r'^phoenix_raft_index\{group="keys",stage="snapshot"\} (\S+)$', peer.get("/metrics"), re.M)[1])
 
 
+def fill_batch_logs(peers):
+    # WAIT closes the open batch. The size is about that of the load's batches, so that the heap need not grow.
+    commands = [("SET", "burst", "x" * 100), ("WAIT", len(peers) - 1, 0)] * BURST
+    # A batch takes more memory at its writer, so the peers take turns.
+    for writer in itertools.islice(itertools.cycle(peers), LOGGED_BATCHES_MAX // BURST + 1):
+        with writer.client() as client:
+            client.pipeline(commands)
+    logged = [int(re.search(r"^phoenix_delta_logged_batches (\d+)$", peer.get("/metrics"), re.M)[1]) for peer in peers]
+    expect(set(logged) == {LOGGED_BATCHES_MAX}, f"expected full logs of batches, found {logged}")
+
+
 def sample(peer, minute):
     """Returns the lowest of a few readings, since buffers come and go."""
     readings = [time.sleep(0.5) or (peer.info("memory")["used_memory"], peer.memory_bytes()) for _ in range(6)]
@@ -37,6 +52,7 @@ def sample(peer, minute):
 
 def measure(peers, minute):
     """Returns a sample for each peer. Precondition: the load is paused."""
+    fill_batch_logs(peers)
     receivers = itertools.cycle(peers)
 
     def write():
