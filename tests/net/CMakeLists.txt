@@ -1,4 +1,5 @@
 phoenix_boost_tests(net phoenix::net_sim phoenix_asio)
+target_link_libraries(phoenix_tests_net PRIVATE phoenix::tls OpenSSL::SSL OpenSSL::Crypto)
 # In a single batch, some helpers of the conformance tests would clash with those of the TLS tests.
 set_target_properties(phoenix_tests_net PROPERTIES UNITY_BUILD_BATCH_SIZE 48)
 set_source_files_properties(boost_asio_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
@@ -11,9 +12,7 @@ if(PHOENIX_SANITIZE STREQUAL "thread")
       list(REMOVE_ITEM sources "${source}")
     endif()
   endforeach()
-  # TLS adds no threads.
-  list(FILTER sources EXCLUDE REGEX "tls_|test_authority")
+  # TLS adds no threads. Its helpers stay, since other conformance tests use them.
+  list(FILTER sources EXCLUDE REGEX "tls_(.*_)?test\\.cpp$")
   set_target_properties(phoenix_tests_net PROPERTIES SOURCES "${sources}")
-else()
-  target_link_libraries(phoenix_tests_net PRIVATE phoenix::tls OpenSSL::SSL OpenSSL::Crypto)
 endif()
