@@ -119,8 +119,8 @@ def describe_build(folder):
     flags = f"{cache['CMAKE_CXX_FLAGS']} {cache.get('CMAKE_CXX_FLAGS_' + cache['CMAKE_BUILD_TYPE'].upper(), '')}"
     words = [output_of([cache["CMAKE_CXX_COMPILER"], "--version"]).splitlines()[0],
              *(f"`{flag}`" for flag in flags.split() if flag.startswith(("-O", "-m", "-f", "-D")))]
-    if cache.get("CMAKE_UNITY_BUILD") == "ON":
-        words.append("unity build")
+    if cache.get("CMAKE_UNITY_BUILD") == "OFF":
+        words.append("each source on its own")
     return ", ".join(words)
 
 
