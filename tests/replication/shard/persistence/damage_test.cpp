@@ -491,7 +491,11 @@ BOOST_AUTO_TEST_CASE(voters_that_have_all_lost_their_raft_folders_do_not_begin_a
         lab.write_rounds(3);
         for (node_id id = 1; id <= count; ++id) {
             lab.stop(id);
-            count == 1 ? lab.damage(id, {{"/data/raft"}}) : lab.delete_files(id, "/data/raft/");
+            if (count == 1) {
+                lab.damage(id, {{"/data/raft"}});
+            } else {
+                lab.delete_files(id, "/data/raft/");
+            }
         }
         for (int starts = 0; starts < 2; ++starts) {
             lab.start_machines();
