@@ -218,6 +218,8 @@ class Run:
 
     def play(self):
         self.save_keys()
+        # All later faults meet full logs, in memory that has been reused. So must those before the early measurement.
+        measure(self.peers, 0)
         for fault in self.random.sample(self.faults.repeated, len(self.faults.repeated)):
             self.inject(fault)
         early = measure(self.peers, self.elapsed() / 60)
