@@ -151,7 +151,8 @@ def on_aarch64(job):
                    CXXFLAGS=f"-idirafter {root}/usr/include/aarch64-linux-gnu {job.env.get('CXXFLAGS', '')}")
     job.test_with_cmake(CODEC, "-DCMAKE_SYSTEM_NAME=Linux", "-DCMAKE_SYSTEM_PROCESSOR=aarch64", f"-DCMAKE_FIND_ROOT_PATH={root}",
                         f"-DCMAKE_CROSSCOMPILING_EMULATOR={';'.join(emulator)}",
-                        "-DPHOENIX_TEST_FOLDERS=codec")
+                        # Debian's CMake package of Snappy has absolute paths, so pkg-config must find that library.
+                        "-DCMAKE_DISABLE_FIND_PACKAGE_Snappy=ON", "-DPHOENIX_TEST_FOLDERS=codec")
     wrapper = job.folder / "phoenix-peer"
     wrapper.write_text(f'#!/bin/sh\nexec {shlex.join([*emulator, str(job.build / PEER)])} "$@"\n')
     wrapper.chmod(0o755)
