@@ -7,6 +7,10 @@ The leader uses about 0.8 MiB more than a follower, so only samples of equal rol
 
 A peer with a disk also keeps its last 65,536 batches, which take about 30 MiB. The load needs more than half an hour to
 make that many. So each measurement first replaces all of them by batches of one size.
+
+Both logs are thus full once in each measurement, so a leak that the peer does not count raises the peak of its resident
+size (VmHWM). The present size would be a poor measure. It depends on whether the peer has trimmed its heap yet, and on
+whether the freed entries lie between live batches: then a trim returns 9 MiB instead of 13.
 """
 
 import itertools
@@ -15,17 +19,17 @@ import time
 from collections import namedtuple
 
 import search_path  # noqa: F401
+from client_memory import MIB, process_bytes
 from endurance_cluster import until
 from judge import expect, say
 from raft_group import send_concurrently
 
 BURST = 1000
 LOGGED_BATCHES_MAX = 65_536
-MIB = 1 << 20
-# A later figure may exceed the early one by this much. The resident size also depends on fragmentation.
-USED_SLACK, RESIDENT_SLACK = 2 * MIB, 12 * MIB
+# A later figure may exceed the early one by this much. The peak also depends on fragmentation, and on the faults.
+USED_SLACK, PEAK_SLACK = 2 * MIB, 8 * MIB
 
-Sample = namedtuple("Sample", "process minute used resident is_leader")
+Sample = namedtuple("Sample", "process minute used resident peak is_leader")
 
 
 def snapshot_index(peer):
@@ -47,7 +51,7 @@ def sample(peer, minute):
     """Returns the lowest of a few readings, since buffers come and go."""
     readings = [time.sleep(0.5) or (peer.info("memory")["used_memory"], peer.memory_bytes()) for _ in range(6)]
     used, resident = map(min, zip(*readings))
-    return Sample(peer.process, minute, used, resident, peer.is_leader())
+    return Sample(peer.process, minute, used, resident, process_bytes(peer, "VmHWM"), peer.is_leader())
 
 
 def measure(peers, minute):
@@ -72,13 +76,14 @@ def measure(peers, minute):
 
 def describe(found):
     role = ", as leader" if found.is_leader else ""
-    return f"used {found.used / MIB:.1f} MiB and resident {found.resident / MIB:.1f} MiB at minute {found.minute:.0f}{role}"
+    return (f"used {found.used / MIB:.1f}, resident {found.resident / MIB:.1f} and peak {found.peak / MIB:.1f} MiB "
+            f"at minute {found.minute:.0f}{role}")
 
 
 def expect_level(early, later):
     """Compares each later sample with the peer's early one. If the peer is new, or has another role now, the largest early
-    sample of that role stands in for it."""
-    grown = []
+    sample of that role stands in for it. Any process may have led in between, so peaks are compared with the highest one."""
+    grown, early_peak = [], max(each.peak for each in early.values())
     for peer, after in sorted((item for late in later for item in late.items()), key=lambda item: item[0].number):
         alike = {each: found for each, found in early.items() if found.is_leader == after.is_leader}
         expect(alike, "expected a leader and a follower in the early measurement")
@@ -86,6 +91,6 @@ def expect_level(early, later):
         relation = ("the same process" if after.process is before.process else "restarted" if peer in alike else
                     "in another role" if peer in early else "a newcomer")
         say(f"memory of {peer.name} ({relation}): {describe(before)}; {describe(after)}")
-        if after.used > before.used + USED_SLACK or after.resident > before.resident + RESIDENT_SLACK:
+        if after.used > before.used + USED_SLACK or after.peak > early_peak + PEAK_SLACK:
             grown.append(f"{peer.name} (minute {after.minute:.0f})")
     expect(not grown, f"expected level memory, but it has grown at {', '.join(grown)}")
