@@ -473,6 +473,26 @@ replication::detail::shard* raw_keyspace::serving_copy(std::uint32_t shard) {
     return replica.serves() ? &replica.copy()->data() : nullptr;
 }
 
+net::task<result<>> raw_keyspace::reach(std::uint32_t shard, causal_token seen,
+                                        net::monotonic_time deadline) {
+    const causal_token part = seen.part(token_part(shard));
+    // A copy can be freed at any time, so no task may wait inside it.
+    const change_signal::condition is_decided = [&] {
+        detail::shard* const copy = serving_copy(shard);
+        return copy == nullptr || copy->tokens().has_reached(part) || copy->tokens().is_outdated(part);
+    };
+    const bool was_in_time = co_await space_.ticked(shard).until(is_decided, deadline);
+    if (!was_in_time) {
+        co_return result<>::rejected(net::errc::timed_out, "this node lacks writes of other replicas");
+    }
+    if (detail::shard* const copy = serving_copy(shard);
+        copy != nullptr && !copy->tokens().has_reached(part)) {
+        co_return result<>::rejected(errc::invalid_token,
+                                     "expected a recent token, found one of retired incarnations");
+    }
+    co_return result<>();
+}
+
 bool raw_keyspace::has_opened_everywhere() const {
     for (std::uint32_t shard = 0; shard < space_.options().shards; ++shard) {
         if (!space_.shard(shard).has_opened_everywhere()) {

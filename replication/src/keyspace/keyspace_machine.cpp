@@ -416,6 +416,7 @@ void keyspace_machine::tick_shard(net::monotonic_time now, std::uint32_t shard) 
                                           shard, options().name, e.what()),
                               {{"keyspace", options().name}, {"shard", std::uint64_t{shard}}});
     }
+    due.ticked.notify();
 }
 
 void keyspace_machine::send_announcements(protocol_output& out) {

@@ -4,6 +4,7 @@
 
 #include <phoenix/crdt/replica.hpp>
 
+#include "base/change_signal.hpp"
 #include "cluster/departure_rules.hpp"
 #include "keyspace/rendezvous.hpp"
 #include "keyspace/request_server.hpp"
@@ -44,6 +45,9 @@ public:
 
     /// Returns the server for this node's own requests to a shard.
     [[nodiscard]] request_server& requests(std::uint32_t shard) { return slots_.at(shard).requests; }
+
+    /// Is notified after each tick of a shard. Unlike the shard's copy, it lives as long as the machine.
+    [[nodiscard]] change_signal& ticked(std::uint32_t shard) { return slots_.at(shard).ticked; }
 
     /// Must be called when no further tick will come.
     void abandon_own_requests() noexcept;
@@ -96,6 +100,7 @@ private:
 
         shard_replica shard;
         request_server requests;
+        change_signal ticked;
         /// The time of the shard's timer, which is before `tick_due` if only a paced batch waits for it.
         net::monotonic_time due = net::no_deadline;
         net::monotonic_time tick_due = net::no_deadline;

@@ -663,6 +663,22 @@ BOOST_FIXTURE_TEST_CASE(a_token_names_the_updates_at_a_replica_that_the_node_has
     apply(user, on(user).hits.update(increment));
 }
 
+[[nodiscard]] net::task<net::nanoseconds> time_to_read(field<counter>* hits, call_options session) {
+    net::loop& loop = co_await net::this_loop();
+    const net::monotonic_time began = loop.now();
+    const auto found = co_await hits->read(session);
+    BOOST_TEST(to_string(result<>(found)) == "ok");
+    co_return loop.now() - began;
+}
+
+BOOST_FIXTURE_TEST_CASE(a_read_with_a_token_ends_as_soon_as_the_update_arrives, factor_lab) {
+    causal_token token;
+    const call_options session(consistency_level::local, 1s, &token);
+    apply(replicas[0], on(replicas[0]).hits.update(increment, session));
+    const net::nanoseconds waited = await(replicas[1], time_to_read(&on(replicas[1]).hits, session));
+    BOOST_TEST((waited > 0us && waited < 500us), waited.count() << " ns");
+}
+
 BOOST_AUTO_TEST_CASE(listings_deletions_deadlines_and_tokens_hold_while_shards_move) {
     factor_lab lab(false);
     const node_id user = lab.user;

@@ -1,7 +1,6 @@
 #include "agents/fields/cell_home.hpp"
 
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_all.hpp>
 
@@ -15,7 +14,6 @@ namespace phoenix::replication::agents::detail {
 
 namespace {
 
-constexpr std::chrono::milliseconds token_poll(1);
 constexpr std::size_t concurrent_scans = 8;
 
 /// Takes shards from `rest` until none is left.
@@ -121,22 +119,7 @@ net::task<result<>> cell_home::reach(causal_token awaited, net::monotonic_time d
     if (space_ == nullptr) {
         co_return co_await context_->host.reach(awaited, context_->time_left(deadline));
     }
-    const causal_token part = awaited.part(raw().token_part(shard_));
-    // A copy can be freed at any time, so no task may wait inside it.
-    for (;;) {
-        replication::detail::shard* const copy = raw().serving_copy(shard_);
-        if (copy == nullptr || copy->tokens().has_reached(part)) {
-            co_return result<>();
-        }
-        if (copy->tokens().is_outdated(part)) {
-            co_return result<>::rejected(errc::invalid_token,
-                                         "expected a recent token, found one of retired incarnations");
-        }
-        if (context_->loop.now() >= deadline) {
-            co_return result<>::rejected(net::errc::timed_out, "this node lacks writes of other replicas");
-        }
-        co_await net::sleep_for(token_poll);
-    }
+    co_return co_await raw().reach(shard_, awaited, deadline);
 }
 
 net::task<result<>> cell_home::read_barrier(consistency_level wanted, net::monotonic_time deadline) const {

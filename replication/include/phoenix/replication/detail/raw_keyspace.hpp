@@ -173,6 +173,11 @@ public:
     /// Returns this node's copy of a shard if it serves it, and otherwise null. Valid until the caller is suspended.
     [[nodiscard]] replication::detail::shard* serving_copy(std::uint32_t shard);
 
+    /// Waits until this node's copy of a shard has reached `seen`, or no longer serves. Otherwise, the result is
+    /// `rejected`, with errc::invalid_token or net::errc::timed_out.
+    [[nodiscard]] net::task<result<>> reach(std::uint32_t shard, causal_token seen,
+                                            net::monotonic_time deadline);
+
     /// True if each replica of each shard has an open copy, whether it serves or not.
     [[nodiscard]] bool has_opened_everywhere() const;
 
