@@ -95,7 +95,7 @@ def table(part, rows):
 def summary(parts):
     rows = {label: parts[part][row] for label, (part, row) in SUMMARY.items()}
     return markdown(["workload", OURS, "ratio to"],
-                    [[label, amount(row, OURS), ", ".join(f"{rival}: {factor(median(ratios(row, rival)))}" for rival in rivals_of(row))]
+                    [[label, amount(row, OURS), ", ".join(f"{rival}: {ratio_cell(row, rival)}" for rival in rivals_of(row))]
                      for label, row in rows.items()])
 
 
