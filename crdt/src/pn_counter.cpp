@@ -15,7 +15,11 @@ pn_counter pn_counter::decrement(const replica_id& here, std::int64_t amount) {
     return change("decrement", here, minus, amount);
 }
 
-std::int64_t pn_counter::value() const noexcept {
+std::int64_t pn_counter::value() const {
+    return detail::narrowed(totals_.sum(plus) - totals_.sum(minus));
+}
+
+std::int64_t pn_counter::observe() const noexcept {
     return detail::saturated(totals_.sum(plus) - totals_.sum(minus));
 }
 
@@ -30,7 +34,7 @@ void pn_counter::explain(explanation& facts) const {
     for (const auto& each : totals_) {
         const detail::wide_sum share = detail::wide_sum(each.total[plus]) - each.total[minus];
         facts.path.push_back(detail::replica_text(each.key));
-        facts.add(explanation::verdict::stands, std::to_string(detail::saturated(share)),
+        facts.add(explanation::verdict::stands, fmt::to_string(share),
                   fmt::format("added {}, took {}", each.total[plus], each.total[minus]));
         facts.path.pop_back();
     }
@@ -48,7 +52,7 @@ pn_counter pn_counter::change(const char* call, const replica_id& here, std::siz
             errc::counter_overflow,
             fmt::format(
                 "{}: expected a value within 64 bits, found {} and a change by {}: count in a larger unit",
-                call, value(), amount));
+                call, now, amount));
     }
     return raise(here, index, amount == 0 ? 0 : raised);
 }

@@ -23,6 +23,19 @@ std::int64_t amount_of(const pure_counter_policy::operation& what) noexcept {
     return !overflows;
 }
 
+[[nodiscard]] detail::wide_sum sum_of(const pure_counter_policy::log& state) {
+    detail::wide_sum sum = 0;
+    for (const auto& [replica, prefix] : state.folded_prefixes()) {
+        sum += prefix.value;
+    }
+    for (const auto& [d, entry] : state.operations()) {
+        sum += std::holds_alternative<counter_operations::increment>(entry.what)
+                   ? detail::wide_sum(amount_of(entry.what))
+                   : -detail::wide_sum(amount_of(entry.what));
+    }
+    return sum;
+}
+
 } // namespace
 
 void pure_counter_policy::check(const log& state, const replica_id& here, const operation& what) {
@@ -52,17 +65,11 @@ void pure_counter_policy::fold(folded& sum, const operation& what) {
 }
 
 std::int64_t pure_counter_policy::eval(const log& state) {
-    // Uses 128 bits, so that intermediate sums cannot overflow.
-    detail::wide_sum sum = 0;
-    for (const auto& [replica, prefix] : state.folded_prefixes()) {
-        sum += prefix.value;
-    }
-    for (const auto& [d, entry] : state.operations()) {
-        sum += std::holds_alternative<operations::increment>(entry.what)
-                   ? detail::wide_sum(amount_of(entry.what))
-                   : -detail::wide_sum(amount_of(entry.what));
-    }
-    return detail::saturated(sum);
+    return detail::narrowed(sum_of(state));
+}
+
+std::int64_t pure_counter_policy::observe(const log& state) {
+    return detail::saturated(sum_of(state));
 }
 
 std::string pure_counter_policy::text(const operation& what) {

@@ -101,8 +101,12 @@ detail::wide_sum resettable_counter_store::exact_value() const noexcept {
     return sum;
 }
 
-std::int64_t resettable_counter_store::value(std::int64_t base) const noexcept {
-    return detail::saturated(base + exact_value());
+std::int64_t resettable_counter_store::value() const {
+    return detail::narrowed(exact_value());
+}
+
+std::int64_t resettable_counter_store::observe(const causal_context& /*context*/) const noexcept {
+    return detail::saturated(exact_value());
 }
 
 bool resettable_counter_store::any_share_counts() const noexcept {

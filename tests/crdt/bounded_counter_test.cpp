@@ -1,4 +1,5 @@
 #include <phoenix/crdt/bounded_counter.hpp>
+#include <phoenix/crdt/diff.hpp>
 
 #include "causal_history.hpp"
 #include "laws_hold.hpp"
@@ -457,13 +458,13 @@ BOOST_AUTO_TEST_CASE(amounts_of_zero_store_nothing) {
     BOOST_TEST(mine.is_bottom());
 }
 
-BOOST_AUTO_TEST_CASE(overflow_is_refused_and_concurrent_overflow_saturates) {
+BOOST_AUTO_TEST_CASE(overflow_is_refused_and_concurrent_overflow_fails_reads) {
     stock mine;
     (void)mine.increment(alice, most);
     BOOST_TEST(is_refused(errc::counter_overflow, [&] { (void)mine.increment(bob, 1); }));
     stock theirs;
-    mine.join(theirs.increment(bob, most));
-    BOOST_TEST(mine.value() == most);
+    BOOST_TEST(join_and_diff(mine, theirs.increment(bob, most)).empty());
+    BOOST_TEST(is_refused(errc::counter_overflow, [&] { (void)mine.value(); }));
     (void)mine.decrement(alice, most);
     BOOST_TEST(mine.value() == most);
     bounded_counter<least + 2, bound_side::upper> low;

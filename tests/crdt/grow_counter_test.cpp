@@ -1,3 +1,4 @@
+#include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/grow_counter.hpp>
 
 #include "causal_history.hpp"
@@ -133,7 +134,7 @@ BOOST_AUTO_TEST_CASE(an_increment_by_zero_stores_nothing) {
     BOOST_TEST(mine.value() == 3U);
 }
 
-BOOST_AUTO_TEST_CASE(overflow_is_refused_and_concurrent_overflow_saturates) {
+BOOST_AUTO_TEST_CASE(overflow_is_refused_and_concurrent_overflow_fails_reads) {
     grow_counter mine;
     (void)mine.increment(alice, most);
     (void)mine.increment(alice, most);
@@ -146,8 +147,8 @@ BOOST_AUTO_TEST_CASE(overflow_is_refused_and_concurrent_overflow_saturates) {
     BOOST_TEST((mine == before));
     BOOST_TEST(mine.increment(bob, 0).is_bottom());
     grow_counter theirs;
-    mine.join(theirs.increment(bob, most));
-    BOOST_TEST(mine.value() == highest);
+    BOOST_TEST(join_and_diff(mine, theirs.increment(bob, most)).empty());
+    BOOST_TEST(is_refused(errc::counter_overflow, [&] { (void)mine.value(); }));
     BOOST_TEST(mine.total(bob) == static_cast<std::uint64_t>(most));
 }
 

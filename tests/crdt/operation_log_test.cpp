@@ -1,3 +1,4 @@
+#include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/operation_log.hpp>
 
 #include "causal_history.hpp"
@@ -365,15 +366,16 @@ BOOST_AUTO_TEST_CASE(the_counter_refuses_negative_amounts_and_overflow) {
     BOOST_TEST((mine == before));
     (void)testing::compact(mine, first_of({{alice, 1}}));
     BOOST_TEST(is_refused(errc::counter_overflow, [&] { (void)mine.apply(alice, increment{1}); }));
-    // apply() checks only the writer's own total. If the sum of all totals overflows, value() returns the limit.
+    // apply() checks only the writer's own total. If the sum of all totals overflows, reads fail.
     (void)mine.apply(bob, increment{1});
-    BOOST_TEST(mine.value() == most);
+    BOOST_TEST(is_refused(errc::counter_overflow, [&] { (void)mine.value(); }));
     (void)mine.apply(carol, decrement{2});
     BOOST_TEST(mine.value() == most - 1);
     pure_counter least;
     (void)least.apply(alice, decrement{most});
     (void)least.apply(bob, decrement{most});
-    BOOST_TEST(least.value() == std::numeric_limits<std::int64_t>::min());
+    BOOST_TEST(is_refused(errc::counter_overflow, [&] { (void)least.value(); }));
+    BOOST_TEST(diff_between(pure_counter(), least).after == std::numeric_limits<std::int64_t>::min());
 }
 
 BOOST_AUTO_TEST_CASE(trap_remove_without_context) {

@@ -1,3 +1,4 @@
+#include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 
 #include "causal_history.hpp"
@@ -126,7 +127,7 @@ BOOST_AUTO_TEST_CASE(a_change_by_zero_stores_nothing) {
     BOOST_TEST(mine.is_bottom());
 }
 
-BOOST_AUTO_TEST_CASE(overflow_is_refused_and_concurrent_overflow_saturates) {
+BOOST_AUTO_TEST_CASE(overflow_is_refused_and_concurrent_overflow_fails_reads) {
     pn_counter mine;
     (void)mine.increment(alice, most);
     const pn_counter before = mine;
@@ -134,8 +135,8 @@ BOOST_AUTO_TEST_CASE(overflow_is_refused_and_concurrent_overflow_saturates) {
     BOOST_TEST(is_refused(errc::counter_overflow, [&] { (void)mine.increment(bob, 1); }));
     BOOST_TEST((mine == before));
     pn_counter theirs;
-    mine.join(theirs.increment(bob, most));
-    BOOST_TEST(mine.value() == most);
+    BOOST_TEST(join_and_diff(mine, theirs.increment(bob, most)).empty());
+    BOOST_TEST(is_refused(errc::counter_overflow, [&] { (void)mine.value(); }));
     // Even if the exact sum is out of range, the counter accepts changes that move the sum towards zero.
     BOOST_TEST(!mine.decrement(alice, 1).is_bottom());
     BOOST_TEST(!mine.decrement(alice, most - 1).is_bottom());

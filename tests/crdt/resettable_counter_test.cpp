@@ -1,7 +1,9 @@
+#include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/resettable_counter.hpp>
 
 #include "causal_history.hpp"
 #include "laws_hold.hpp"
+#include "refusal.hpp"
 #include "replicas.hpp"
 
 #include <array>
@@ -18,6 +20,7 @@ namespace {
 using testing::alice;
 using testing::bob;
 using testing::carol;
+using testing::is_refused;
 using testing::laws_hold;
 
 static_assert(decomposable<resettable_counter> && operable<resettable_counter> &&
@@ -328,10 +331,10 @@ BOOST_AUTO_TEST_CASE(plain_forms_join_like_states) {
     detail::plain_count packed;
     detail::plain_count delta;
     BOOST_TEST_REQUIRE((detail::read_plain(first, packed) && detail::read_plain(second, delta)));
-    BOOST_TEST((packed.join(delta) && !packed.join(delta) && packed.value() == -2));
+    BOOST_TEST((packed.join(delta) && !packed.join(delta)));
     byte_writer out;
     detail::write_plain(out, packed);
-    BOOST_TEST((out.take() == encode(mine)));
+    BOOST_TEST((out.take() == encode(mine) && mine.value() == -2));
 
     mine.join(with_others);
     BOOST_TEST((with_others.join_plain(delta) && with_others == mine));
@@ -349,7 +352,7 @@ BOOST_AUTO_TEST_CASE(trap_negative_increment_is_refused) {
     BOOST_TEST((counter == before));
 }
 
-BOOST_AUTO_TEST_CASE(overflow_is_refused_and_sums_saturate) {
+BOOST_AUTO_TEST_CASE(a_total_beyond_64_bits_is_refused_and_so_is_the_read_of_such_a_sum) {
     resettable_counter counter;
     (void)counter.increment(alice, most);
     (void)counter.increment(alice, most);
@@ -359,7 +362,8 @@ BOOST_AUTO_TEST_CASE(overflow_is_refused_and_sums_saturate) {
                           [](const auto& e) { return e.code() == errc::counter_overflow; });
     BOOST_TEST((counter == before));
     (void)counter.increment(bob, 1);
-    BOOST_TEST(counter.value() == most);
+    BOOST_TEST(is_refused(errc::counter_overflow, [&] { (void)counter.value(); }));
+    BOOST_TEST(diff_between(resettable_counter(), counter).after == most);
     (void)counter.decrement(bob, most);
     (void)counter.decrement(bob, 3);
     BOOST_TEST(counter.value() == most - 1);

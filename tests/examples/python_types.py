@@ -84,6 +84,7 @@ def python_writes_and_cpp_reads(client, node):
             (NAMES, "odd", ["add", "é\udcff"], {"é\udcff"}),
             (SCORES, "scores", ["update", -7, "increment", 3], {-7: 0}),
             (SCORES, "scores", ["update", 2**31 - 1, "increment", 5], {-7: 0, 2**31 - 1: 5}),
+            (SCORES, "scores", ["update", 2**31 - 1, "increment", 2**63 - 1], {-7: 0, 2**31 - 1: 2**63 + 4}),
             (SCORES, "scores", ["remove", 2**31 - 1], {-7: 0}), (SCORES, "scores", ["clear"], {}),
             (READINGS, "readings", ["update", True, "add", -2], {True: {-2, 1.5}}),
             (READINGS, "readings", ["update", False, "add", -1e-60], {False: {0}, True: {-2, 1.5}}),

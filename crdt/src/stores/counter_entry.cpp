@@ -118,8 +118,4 @@ void plain_count::write_content(byte_writer& out, std::uint64_t fields) const {
     entry().write(out);
 }
 
-std::int64_t plain_count::value(std::int64_t base) const noexcept {
-    return saturated(wide_sum(base) + (total.plus - floor.plus) - (total.minus - floor.minus));
-}
-
 } // namespace phoenix::crdt::detail

@@ -67,6 +67,17 @@ std::uint64_t raised_total(const char* call, std::uint64_t total, std::uint64_t 
     return total + amount;
 }
 
+std::int64_t narrowed(wide_sum value) {
+    if (value != saturated(value)) {
+        throw_error(
+            errc::counter_overflow,
+            fmt::format("value: expected a count within 64 bits, found {}: change it back, or count in "
+                        "a larger unit",
+                        value));
+    }
+    return static_cast<std::int64_t>(value);
+}
+
 std::int64_t saturated(wide_sum value) noexcept {
     using limits = std::numeric_limits<std::int64_t>;
     return value < limits::min()   ? limits::min()

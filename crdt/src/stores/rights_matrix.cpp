@@ -222,8 +222,8 @@ void rights_matrix::explain(explanation& facts) const {
         const auto [received, given] = flow_of(each);
         facts.path.push_back(replica_text(each));
         facts.add(explanation::verdict::stands, std::to_string(rights(each)),
-                  fmt::format("rights: minted {}, received {}, gave {}, spent {}", total[minted],
-                              saturated(received), saturated(given), total[spent]));
+                  fmt::format("rights: minted {}, received {}, gave {}, spent {}", total[minted], received,
+                              given, total[spent]));
         facts.path.pop_back();
     }
     for (const auto& each : heirs_) {

@@ -7,10 +7,6 @@ Entry = namedtuple("Entry", "kind dot age total floor")
 ZERO = (0, 0)
 
 
-def saturated(number):
-    return max(-2**63, min(number, 2**63 - 1))
-
-
 def read_dot(reader):
     return reader.pair(), reader.varint()
 

@@ -14,7 +14,7 @@ from collections import namedtuple
 from types import MappingProxyType
 
 from .causal import Causal, Content, is_sliced, slices
-from .counters import read_counter, saturated
+from .counters import read_counter
 from .values import ENCODING_VERSION, Reader, plain_type, varint
 
 NEVER = 2**64 - 1
@@ -112,8 +112,7 @@ class Counter(CausalCrdt):
     operations = {"increment": [b"\0", plain_type(int)], "decrement": [b"\1", plain_type(int)], "reset": [b"\2"]}
 
     def read_store(self, causal, path):
-        count = read_counter(causal, path)
-        return None if count is None else saturated(count)
+        return read_counter(causal, path)
 
     def write_store(self, content, entries):
         return content.dot_fun(entries)

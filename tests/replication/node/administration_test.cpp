@@ -34,6 +34,7 @@ struct admin_lab : test_cluster {
             each.types = type_registry();
             each.types.add<value<std::string>>();
             each.types.add<price_map>();
+            each.types.add<counter>();
             each.on_start = [&each](node& self) {
                 each.keep<subscription>(serve_administration(self));
             };
@@ -90,7 +91,17 @@ BOOST_FIXTURE_TEST_CASE(get_and_list_show_only_present_objects_of_each_type, adm
     BOOST_TEST(output == motto);
     BOOST_TEST(run(objects_command{shown::get, "mot"}).number == 0);
     BOOST_TEST(
-        run(objects_command{shown::list, "", "counter"}).reason.starts_with("expected one of the types"));
+        run(objects_command{shown::list, "", "ledger"}).reason.starts_with("expected one of the types"));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_count_beyond_64_bits_is_not_shown_as_the_limit, admin_lab) {
+    for (const std::size_t id : {1U, 2U}) {
+        at(id)->open<counter>("debt").update([](auto count) { count.increment(INT64_MAX); });
+    }
+    settle();
+    BOOST_CHECK_THROW((void)at(1)->open<counter>("debt")->value(), std::system_error);
+    BOOST_TEST(run(objects_command{shown::list, ""}).number == 1);
+    BOOST_TEST(output.ends_with("\"too_large\":true}\n"));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_list_has_each_packed_object_once_and_marks_values_that_are_too_large, admin_lab) {

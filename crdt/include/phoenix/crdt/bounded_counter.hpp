@@ -21,9 +21,10 @@
 // rights back, so wait for a consistency level before you rely on one (docs/reference/types.md, "Bounded counters").
 //
 // Amounts must not be negative (errc::negative_amount). A step beyond the range of std::int64_t is refused
-// (errc::counter_overflow). If concurrent steps together exceed this range, value() saturates. The state has two totals
-// for each incarnation that has made a step, and one for each pair that transferred rights. A change takes time linear
-// in the state. If it uses rights that another incarnation has created, its delta is the whole state.
+// (errc::counter_overflow). If concurrent steps together exceed this range, value() throws the same error, and a diff
+// shows the nearest limit. The state has two totals for each incarnation that has made a step, and one for each pair
+// that transferred rights. A change takes time linear in the state. If it uses rights that another incarnation has
+// created, its delta is the whole state.
 // Source: V. Balegas et al., Extending Eventually Consistent Cloud Databases for Enforcing Numeric Invariants (2015).
 #pragma once
 
@@ -95,12 +96,10 @@ public:
             rights_.give("transfer", here, to, detail::unsigned_amount("transfer", amount)));
     }
 
-    [[nodiscard]] std::int64_t value() const noexcept {
-        const detail::wide_sum distance = std::max<detail::wide_sum>(rights_.unspent(), 0);
-        return detail::saturated(Side == bound_side::lower ? Bound + distance : Bound - distance);
-    }
+    [[nodiscard]] std::int64_t value() const { return detail::narrowed(exact_value()); }
 
     /// The amount by which `replica` may still move the value towards the bound, as far as this state knows.
+    /// It is at most INT64_MAX, like the amount of one step.
     [[nodiscard]] std::int64_t rights(const replica_id& replica) const noexcept {
         return detail::saturated(rights_.rights(replica));
     }
@@ -153,7 +152,7 @@ public:
     }
 
     /// See diff.hpp.
-    [[nodiscard]] std::int64_t observe() const noexcept { return value(); }
+    [[nodiscard]] std::int64_t observe() const noexcept { return detail::saturated(exact_value()); }
 
     void explain(explanation& facts) const { rights_.explain(facts); }
 
@@ -170,15 +169,19 @@ public:
 private:
     explicit bounded_counter(detail::rights_matrix rights) noexcept : rights_(std::move(rights)) {}
 
+    [[nodiscard]] detail::wide_sum exact_value() const noexcept {
+        const detail::wide_sum distance = std::max<detail::wide_sum>(rights_.unspent(), 0);
+        return Side == bound_side::lower ? Bound + distance : Bound - distance;
+    }
+
     bounded_counter recede(const char* call, const replica_id& here, std::int64_t amount) {
         const std::uint64_t added = detail::unsigned_amount(call, amount);
         const detail::wide_sum distance = rights_.unspent() + added;
         const detail::wide_sum then = Side == bound_side::lower ? Bound + distance : Bound - distance;
         if (added > 0 && then != detail::saturated(then)) {
-            throw_error(errc::counter_overflow, std::string(call) +
-                                                    ": expected a value within 64 bits, found " +
-                                                    std::to_string(value()) + " and a change by " +
-                                                    std::to_string(amount) + ": count in a larger unit");
+            throw_error(errc::counter_overflow,
+                        std::string(call) + ": expected a value within 64 bits, found a change by " +
+                            std::to_string(amount) + " that leads beyond them: count in a larger unit");
         }
         return bounded_counter(rights_.mint(call, here, added));
     }

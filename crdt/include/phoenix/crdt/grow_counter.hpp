@@ -8,7 +8,7 @@
 // The counter stores the total of each replica's increments, and its value is the sum of these totals. A delta contains
 // the writer's new total. A join keeps the higher total of each replica. Amounts must not be negative
 // (errc::negative_amount). An increment that would take the value beyond 2^64 - 1 throws errc::counter_overflow. If
-// concurrent increments together exceed this limit, value() returns 2^64 - 1.
+// concurrent increments together exceed this limit, value() throws the same error, and a diff shows the limit.
 //
 // The counter takes 24 bytes of memory per writing replica, and about 7 when serialized. An increment takes
 // O(replicas). digest() returns a copy of the whole counter. Source: M. Shapiro et al., A Comprehensive Study of
@@ -37,7 +37,7 @@ public:
 
     grow_counter increment(const replica_id& here, std::int64_t amount = 1);
 
-    [[nodiscard]] std::uint64_t value() const noexcept;
+    [[nodiscard]] std::uint64_t value() const;
 
     [[nodiscard]] std::uint64_t total(const replica_id& replica) const noexcept {
         return totals_.find(replica)[0];
@@ -48,7 +48,7 @@ public:
     }
 
     /// See diff.hpp.
-    [[nodiscard]] std::uint64_t observe() const noexcept { return value(); }
+    [[nodiscard]] std::uint64_t observe() const noexcept;
 
     void explain(explanation& facts) const;
 };

@@ -14,6 +14,7 @@
 //   static bool old_is_obsolete(const operation& old, const operation& fresh);
 //   static bool new_is_obsolete(const operation& fresh, const operation_log<Policy>& log);
 //   static auto eval(const operation_log<Policy>& log);          // returns the value
+//   static auto observe(const operation_log<Policy>& log);       // optional, for diffs, if eval() can throw
 //   static void check(const operation_log<Policy>& log, const replica_id& here, const operation&);  // optional, throws
 //   static bool is_kept(const operation&);            // optional; false for operations that are never in a log,
 //                                                     // so that read() refuses them
@@ -186,7 +187,13 @@ public:
     }
 
     /// See diff.hpp.
-    [[nodiscard]] auto observe() const { return value(); }
+    [[nodiscard]] auto observe() const {
+        if constexpr (requires { Policy::observe(*this); }) {
+            return Policy::observe(*this);
+        } else {
+            return value();
+        }
+    }
 
     void join(const operation_log& theirs) { merge(theirs, nullptr); }
 
@@ -679,8 +686,10 @@ struct pure_counter_policy {
 
     static void fold(folded& sum, const operation& what);
 
-    /// The sum over all replicas, clamped to the range of std::int64_t.
+    /// The sum over all replicas. If it does not fit, eval() throws errc::counter_overflow, and observe() returns the
+    /// nearest limit.
     [[nodiscard]] static std::int64_t eval(const log& state);
+    [[nodiscard]] static std::int64_t observe(const log& state);
 
     [[nodiscard]] static std::string text(const operation& what);
 };

@@ -10,7 +10,7 @@
 // join keeps the higher total. The value may be negative. For a bound or a reset, use bounded_counter or
 // resettable_counter. Amounts must not be negative (errc::negative_amount). A change throws errc::counter_overflow if a
 // total would exceed 2^64 - 1, or if the value would leave the range of std::int64_t. If concurrent changes together
-// take the value out of this range, value() returns the nearest limit.
+// take the value out of this range, value() throws the same error, and a diff shows the nearest limit.
 //
 // The counter takes 32 bytes of memory per writing replica, and about 8 when serialized. A change takes O(replicas). To
 // ask for missing changes, a replica sends its digest(), which is the whole state. Source: M. Shapiro et al., A
@@ -46,7 +46,7 @@ public:
     void increment(std::int64_t amount = 1) __attribute__((unavailable(
         "pass the writer's replica_id, or take an editor: [](auto counter) { counter.increment(); }")));
 
-    [[nodiscard]] std::int64_t value() const noexcept;
+    [[nodiscard]] std::int64_t value() const;
 
     /// The sum of all increments by `replica`.
     [[nodiscard]] std::uint64_t added(const replica_id& replica) const noexcept {
@@ -61,7 +61,7 @@ public:
     pn_counter apply(const replica_id& here, const operation& what);
 
     /// See diff.hpp.
-    [[nodiscard]] std::int64_t observe() const noexcept { return value(); }
+    [[nodiscard]] std::int64_t observe() const noexcept;
 
     void explain(explanation& facts) const;
 

@@ -19,8 +19,8 @@
 // of that replica can show although it was reset. Nodes deliver each replica's deltas in order, and call tidy() and
 // fold().
 //
-// Negative amounts throw errc::negative_amount. A total above 2^64 - 1 throws errc::counter_overflow. value()
-// saturates.
+// Negative amounts throw errc::negative_amount. A total above 2^64 - 1 throws errc::counter_overflow. So does value()
+// while the count is outside the range of std::int64_t; a diff then shows the nearest limit.
 // Source: C. Baquero, P. S. Almeida, C. Lerche, The Problem with Embedded CRDT Counters and a Solution (2016).
 // tests/models/watermarks.py has a model of these rules.
 #pragma once
@@ -49,8 +49,8 @@ public:
     using operations = counter_operations;
     using operation = std::variant<operations::increment, operations::decrement, operations::reset>;
 
-    /// Returns `base` plus the count, clamped to the range of the result.
-    [[nodiscard]] std::int64_t value(std::int64_t base = 0) const noexcept;
+    /// Throws errc::counter_overflow if the count does not fit.
+    [[nodiscard]] std::int64_t value() const;
 
     [[nodiscard]] detail::wide_sum exact_value() const noexcept;
 
@@ -71,7 +71,7 @@ public:
     [[nodiscard]] bool join_register(detail::plain_count& delta, causal_context& context);
 
     /// See detail/store_diff.hpp.
-    [[nodiscard]] std::int64_t observe(const causal_context& /*context*/) const noexcept { return value(); }
+    [[nodiscard]] std::int64_t observe(const causal_context& context) const noexcept;
 
     void explain(explanation& facts, const causal_context& context) const;
 
@@ -164,7 +164,7 @@ public:
     resettable_counter decrement(const replica_id& here, std::int64_t amount = 1);
     resettable_counter reset(const replica_id& here);
 
-    [[nodiscard]] std::int64_t value() const noexcept { return store().value(); }
+    [[nodiscard]] std::int64_t value() const { return store().value(); }
 
     /// See detail/plain_form.hpp.
     [[nodiscard]] bool join_plain(plain_form& delta) { return join_register(delta); }

@@ -106,7 +106,8 @@ using map_store = crdt::or_map_store<valid_key<Key>, typename mapped<Value>::sto
 } // namespace detail
 
 /// A signed 64-bit count, which is read with value(). Its editor has increment(amount), decrement(amount) and reset().
-/// Concurrent changes add up.
+/// Concurrent changes add up. A sum beyond 64 bits is kept, but value() throws crdt::errc::counter_overflow until a
+/// change brings it back.
 class counter : public crdt::causal<counter, crdt::resettable_counter_store> {
 public:
     static constexpr bool is_expiring = true;
@@ -117,7 +118,7 @@ public:
     using operations = nested_store::operations;
     using plain_form = crdt::detail::plain_count;
 
-    [[nodiscard]] std::int64_t value() const noexcept { return store().value(); }
+    [[nodiscard]] std::int64_t value() const { return store().value(); }
 
     counter increment(const crdt::replica_id& here, std::int64_t amount = 1) {
         return mutate(here, [&](auto&& count) { count.increment(amount); });

@@ -237,7 +237,7 @@ std::string object_printer::describe_value(const stored_object& object) const {
     try {
         object.type().write_json(copy != nullptr ? *copy : object, value);
     } catch (const std::system_error& e) {
-        if (e.code() != errc::limit_exceeded) {
+        if (e.code() != errc::limit_exceeded && e.code() != crdt::errc::counter_overflow) {
             throw;
         }
         return text + R"("too_large":true)";

@@ -78,9 +78,6 @@ struct plain_count {
     void write(byte_writer& out, std::uint64_t fields = 0) const;
     void write_content(byte_writer& out, std::uint64_t fields = 0) const;
 
-    /// See resettable_counter_store::value().
-    [[nodiscard]] std::int64_t value(std::int64_t base = 0) const noexcept;
-
     [[nodiscard]] counter_entry entry() const noexcept {
         return {{dots.writer, dots.last}, age, total, floor};
     }

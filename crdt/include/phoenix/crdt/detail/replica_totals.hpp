@@ -32,6 +32,10 @@ void write_replica(byte_writer& out, const replica_id& replica, const replica_id
 /// Returns `total + amount`. Throws errc::counter_overflow.
 [[nodiscard]] std::uint64_t raised_total(const char* call, std::uint64_t total, std::uint64_t amount);
 
+/// Returns a counter's value for a reader. Throws errc::counter_overflow if it does not fit.
+[[nodiscard]] std::int64_t narrowed(wide_sum value);
+
+/// Returns the nearest value that fits. This is for diffs, which are made during a join, and so must not fail.
 [[nodiscard]] std::int64_t saturated(wide_sum value) noexcept;
 
 template <std::size_t N, std::size_t Inline>
