@@ -30,6 +30,10 @@ constexpr std::size_t own_calls_per_turn = 256;
     return {.status = status, .error = std::move(error)};
 }
 
+[[nodiscard]] bool lacks_token(const codec::keyspace_reply& reply) {
+    return cause_of(reply, errc::unavailable) == net::errc::timed_out;
+}
+
 } // namespace
 
 net::task<codec::keyspace_reply> request_client::call(keyspace_machine& space,
@@ -84,12 +88,13 @@ net::task<codec::keyspace_reply> request_client::call(keyspace_machine& space,
                 co_return reply;
             }
             // The reply to another wait for the token might come too late, and leave the outcome unknown.
-            if (cause_of(reply, errc::unavailable) == net::errc::timed_out &&
-                deadline - owner.now() < timeout / 4) {
+            if (!is_read && lacks_token(reply) && deadline - owner.now() < timeout / 4) {
                 co_return reply;
             }
-            // A reply that names the missing replicas says more than a later timeout.
-            if (!last || last->status != reply_status::done || reply.status == reply_status::done) {
+            // A reply that names the missing replicas or writes says more than a later timeout.
+            const bool keeps_last = last && (last->status == reply_status::done ||
+                                             (is_read && lacks_token(*last) && owner.now() >= deadline));
+            if (!keeps_last || reply.status == reply_status::done) {
                 last = std::move(reply);
             }
             patience = patience < timeout / 2 ? 2 * patience : timeout;
