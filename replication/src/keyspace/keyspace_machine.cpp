@@ -528,6 +528,11 @@ std::string keyspace_machine::describe_unserved(std::uint32_t number) const {
 }
 
 std::string keyspace_machine::describe_replicas(std::uint32_t number) const {
+    if (shared().node.is_fenced()) {
+        // The others only seem absent, so advice about them could make an operator give up healthy data.
+        return "; this node is shut out, since it was removed, has outdated data or has a successor: see its "
+               "log";
+    }
     std::string text = shared().is_restoring ? "; this node is restoring a backup" : "";
     const auto add_nodes = [&text](const char* label, const std::vector<node_id>& nodes) {
         for (const node_id node : nodes) {

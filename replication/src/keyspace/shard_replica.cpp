@@ -556,7 +556,8 @@ void shard_replica::end_loading() {
 }
 
 void shard_replica::warn_of_absent_holders() {
-    if (const std::vector<node_id> absent = absent_holders(); !absent.empty() && !space_.options.is_cache) {
+    if (const std::vector<node_id> absent = absent_holders();
+        !absent.empty() && !space_.options.is_cache && !space_.shared.node.is_fenced()) {
         has_warned_ = true;
         log(net::log_level::warning, "shard_closed", "this copy stays closed; " + advice_on_holders(absent));
     }

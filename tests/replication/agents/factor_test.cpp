@@ -679,6 +679,30 @@ BOOST_FIXTURE_TEST_CASE(a_read_with_a_token_ends_as_soon_as_the_update_arrives, 
     BOOST_TEST((waited > 0us && waited < 500us), waited.count() << " ns");
 }
 
+BOOST_FIXTURE_TEST_CASE(a_read_with_a_token_waits_for_its_whole_timeout, factor_lab) {
+    causal_token token;
+    const call_options session(consistency_level::local, 20s, &token);
+    world.isolate(machine(replicas[0]));
+    apply(replicas[0], on(replicas[0]).hits.update(increment, session));
+    const net::nanoseconds began = world.elapsed();
+    const auto found = await(user, on(user).hits.read(session));
+    BOOST_TEST(says(found.reason, {"lacks writes"}));
+    BOOST_TEST((found.error == net::errc::timed_out && world.elapsed() - began >= 20s));
+}
+
+BOOST_AUTO_TEST_CASE(a_removed_node_names_its_removal) {
+    factor_lab lab(false);
+    const node_id gone = lab.user;
+    lab.world.kill(lab.machine(gone));
+    lab.world.run_for(1s);
+    const node_id asked = lab.replicas[0];
+    BOOST_TEST(lab.await(asked, lab.node(asked).admin().members()->remove(gone)).reason == "");
+    lab.restart(lab.at(gone));
+    lab.world.run_for(10s);
+    BOOST_TEST((lab.await(gone, lab.on(gone).hits.read()).error == errc::banned));
+    BOOST_TEST(says(lab.text_of(gone, lab.on(gone).hits.update(increment)), {"removed for good"}));
+}
+
 BOOST_AUTO_TEST_CASE(listings_deletions_deadlines_and_tokens_hold_while_shards_move) {
     factor_lab lab(false);
     const node_id user = lab.user;

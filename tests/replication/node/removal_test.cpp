@@ -216,6 +216,13 @@ BOOST_AUTO_TEST_CASE(a_node_that_was_removed_for_good_stays_out_until_its_direct
         here.world.run_for(15s);
         here.expect_banned(gone);
         BOOST_TEST((!holds(here[1], "stale") && !holds(gone, "fresh")));
+        // The data is safe on the others, so the node must not advise to accept its loss.
+        placed_counters* const cut_off = here.placed(3);
+        const std::string reason =
+            here.await(gone, cut_off->space.update(cut_off->add, "late", "x", 1s)).reason;
+        BOOST_TEST(
+            (reason.find("this node is shut out") != reason.npos && reason.find("loss") == reason.npos),
+            reason);
 
         // Not even a clock that is far behind keeps the new data out.
         gone.options.incarnation = 1;

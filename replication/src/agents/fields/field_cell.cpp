@@ -154,6 +154,12 @@ net::task<> field_cell::until_node_loaded(field_context* context, net::monotonic
         if (e.code() != net::errc::timed_out) {
             throw refusal(e.code(), e.what());
         }
+        try {
+            // A node that was removed will never finish loading.
+            context->store.check_unfrozen("");
+        } catch (const std::system_error& frozen) {
+            throw refusal(frozen.code(), frozen.what());
+        }
         throw refusal(errc::not_ready,
                       "this node is still loading: check that run() is active, and that its peers are up");
     }

@@ -660,25 +660,31 @@ void object_store::refuse_growth() const {
                             self_.node));
 }
 
-void object_store::check_change(const object_type& type, std::string_view key) const {
-    check_read();
-    const std::string node = fmt::format("node {}", self_.node);
+void object_store::check_unfrozen(std::string_view prefix) const {
+    if (!frozen_by_) {
+        return;
+    }
+    const auto refuse = [&](errc why, std::string_view before, std::string_view after) {
+        throw_error(why, fmt::format("{}{}node {}{}", prefix, before, self_.node, after));
+    };
     if (frozen_by_ == errc::stopping) {
-        throw_error(errc::stopping,
-                    "changing an object: " + node + " is stopping, send your changes to another node");
+        refuse(errc::stopping, "", " is stopping, send your changes to another node");
     }
     if (frozen_by_ == errc::stale) {
-        throw_error(errc::stale, "changing an object: the members refuse " + node +
-                                     ", whose data is outdated: restart it with an empty directory");
+        refuse(errc::stale, "the members refuse ",
+               ", whose data is outdated: restart it with an empty directory");
     }
     if (frozen_by_ == errc::banned) {
-        throw_error(errc::banned, "changing an object: " + node +
-                                      " was removed for good: restart it with an empty directory");
+        refuse(errc::banned, "", " was removed for good: restart it with an empty directory");
     }
-    if (is_frozen()) {
-        throw_error(errc::fenced, "changing an object: another process with the id of " + node +
-                                      " has started later, so this process accepts no more changes");
-    }
+    refuse(errc::fenced, "another process with the id of ",
+           " has started later, so this process accepts no more changes");
+}
+
+void object_store::check_change(const object_type& type, std::string_view key) const {
+    check_read();
+    check_unfrozen("changing an object: ");
+    const std::string node = fmt::format("node {}", self_.node);
     if (is_disk_full_ && type.kept() != durability::memory) {
         throw_error(errc::storage_full,
                     "changing an object: the disk of " + node +

@@ -422,6 +422,9 @@ public:
 
     [[nodiscard]] bool is_frozen() const noexcept { return frozen_by_.has_value(); }
 
+    /// Throws the error of freeze(), if there is one, with a message that begins with `prefix`.
+    void check_unfrozen(std::string_view prefix) const;
+
     /// Set until the node has read its directory. Meanwhile, local changes and check_read() throw errc::not_ready.
     void set_unread(bool is_unread) noexcept;
 
