@@ -470,7 +470,12 @@ private:
         if (own.is_wanted || own.id == 1) {
             switch_on(own);
         }
-        if (own.is_gone && own.may_join_late && judge_.members().contains(own.id)) {
+        const auto waits_for_it = [&](const member_machine& each) {
+            return each.is_running() && each->status().gc.fold_blocked_by == own.id;
+        };
+        if (own.is_gone &&
+            (judge_.members().contains(own.id) ? own.may_join_late
+                                               : std::ranges::any_of(cluster_, waits_for_it))) {
             ask_to_remove(own, departure::with_loss);
         }
         if (!own.is_running()) {

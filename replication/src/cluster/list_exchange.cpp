@@ -125,6 +125,10 @@ void list_exchange::update_dialling() {
     }
 }
 
+bool list_exchange::has_heard_of(node_id node) const {
+    return others_ != nullptr && others_->members().rows().contains(node);
+}
+
 std::string list_exchange::bootstrap_obstacle() const {
     if (latest_.number != 0) {
         return fmt::format("the cluster already has member list {}", latest_.number);

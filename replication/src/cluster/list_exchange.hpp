@@ -104,6 +104,9 @@ public:
     /// the node does not support lists.
     [[nodiscard]] std::optional<std::uint64_t> list_at(node_id node) const noexcept;
 
+    /// True if a member has exchanged data with the node, as it may have done just before the first list.
+    [[nodiscard]] bool has_heard_of(node_id node) const;
+
     /// Returns the reason why a leaving node has not handed over its data yet.
     [[nodiscard]] std::string handover_obstacle() const;
 

@@ -438,15 +438,20 @@ net::task<result<std::uint64_t>> member_service::remove(node_id node, departure 
         co_return result<>::rejected(errc::invalid_request,
                                      fmt::format("node {} is running: let it leave, or stop it", node));
     }
-    const codec::list_row* const present = find_row(lists.current(), node);
-    if (present == nullptr) {
+    // A node that has missed the first list has no row, but closings wait for it (closings::find_guest).
+    const bool had_row = find_row(lists.current(), node) != nullptr;
+    const auto removal = [&] {
+        const codec::list_row* const present = find_row(lists.current(), node);
+        return removing_row(present != nullptr ? *present : codec::list_row{.node = node});
+    };
+    if (!had_row && (lists.current().number == 0 || !lists.has_heard_of(node))) {
         co_return result<>::rejected(
             errc::invalid_request,
             lists.current().number == 0
                 ? no_member_list
                 : fmt::format("expected the id of a member, but node {} has never been one", node));
     }
-    const std::uint64_t listing = removing_row(*present).listing;
+    const std::uint64_t listing = removal().listing;
     const net::monotonic_time deadline = net::later(parts_->loop.now(), timeout);
     const auto plan = std::make_shared<const departure_plan>(departure_plan{node, kind, mode});
     for (;;) {
@@ -457,10 +462,10 @@ net::task<result<std::uint64_t>> member_service::remove(node_id node, departure 
         }
         const std::uint64_t ban = checked.value;
         const parts::condition is_removed = [&]() -> std::optional<result<std::uint64_t>> {
-            // A recovered list may lack the row. `wanted` is called only after this check. A higher listing shows that
-            // the node was removed, and has joined again since.
+            // A recovered list may lack the row. A higher listing shows that the node was removed, and has joined
+            // again since.
             const codec::list_row* const now = find_row(lists.current(), node);
-            if (now == nullptr || (now->ban >= ban && now->listing >= listing)) {
+            if (now == nullptr ? had_row : now->ban >= ban && now->listing >= listing) {
                 return result<std::uint64_t>(checked, lists.current().number);
             }
             if (hash_members(lists.current()) != checked_members) {
@@ -469,7 +474,7 @@ net::task<result<std::uint64_t>> member_service::remove(node_id node, departure 
             return std::nullopt;
         };
         const std::function<codec::list_row()> wanted = [&] {
-            codec::list_row row = removing_row(*find_row(lists.current(), node));
+            codec::list_row row = removal();
             row.ban = ban;
             row.checked_members = checked_members;
             return row;

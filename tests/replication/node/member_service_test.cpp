@@ -481,6 +481,37 @@ BOOST_AUTO_TEST_CASE(a_node_gets_no_vote_while_the_list_that_removes_it_waits_fo
     BOOST_TEST(listed_by(here.add_host(memory, &here[2])) == (ids{1, 2, 4}));
 }
 
+BOOST_AUTO_TEST_CASE(a_node_that_was_met_but_has_missed_the_first_list_can_be_removed) {
+    // The node must arrive after the list is committed, and before it is saved. So the disk stalls ever later.
+    for (net::nanoseconds delay = 0us; delay < 20ms; delay += 100us) {
+        lab here;
+        const test_node& first = here.add_host(disk);
+        here.world.run_for(2s);
+        std::optional<result<std::uint64_t>> founded;
+        here.spawn(first, list_of(first).bootstrap(), &founded);
+        while (!founded && list_of(first).status().leader != 1) {
+            here.world.run_for(100us);
+        }
+        here.world.run_for(delay);
+        here.world.stall_disk(first.machine(), 1500ms);
+        test_node& guest = here.add_host(memory, &first);
+        here.world.kill(guest.machine());
+        here.world.run_for(30s);
+        if (listed_by(first) != ids{1}) {
+            continue;
+        }
+        BOOST_TEST_REQUIRE(first->status().gc.fold_blocked_by == 2U);
+        BOOST_TEST(here.await(first, list_of(first).remove(2)).reason == "");
+        here.world.run_for(30s);
+        BOOST_TEST(first->status().gc.fold_blocked_by == 0U);
+        here.restart(guest);
+        here.world.run_for(15s);
+        BOOST_TEST(listed_by(first) == (ids{1, 2}));
+        return;
+    }
+    BOOST_FAIL("expected a stall that lets the node miss the list");
+}
+
 BOOST_AUTO_TEST_CASE(an_absent_member_blocks_forgetting_until_it_is_removed_and_then_returns_only_empty) {
     lab here;
     here.bootstrap({disk, disk, memory});
