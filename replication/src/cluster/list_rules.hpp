@@ -28,7 +28,7 @@ inline constexpr std::size_t list_rows_max = codec::limits().peers_max;
 /// No list is ahead of another by more numbers than this, which a thousand recoveries would not use up.
 inline constexpr std::uint64_t list_lead_max = std::uint64_t{1} << 50;
 
-/// Returns null if the node has never been a member.
+/// Returns null if the node has never been a member, and has not been removed either.
 [[nodiscard]] const codec::list_row* find_row(const codec::raft_member_list& in, node_id node) noexcept;
 
 [[nodiscard]] bool has_member(const codec::raft_member_list& in, node_id node) noexcept;
@@ -53,7 +53,7 @@ inline constexpr std::uint64_t list_lead_max = std::uint64_t{1} << 50;
 /// Returns the request that adds a node, or updates its row: `wanted` with the next revision and a member's listing.
 [[nodiscard]] codec::list_row joining_row(const codec::raft_member_list& in, codec::list_row wanted);
 
-/// Returns the request that removes the node of the row `present`.
+/// Returns the request that removes the node of the row `present`. For a node without a row, pass one with only its id.
 [[nodiscard]] codec::list_row removing_row(const codec::list_row& present);
 
 /// A removal with `keeps_data` is the request of a leaving node. It applies only if the other members with data on disk

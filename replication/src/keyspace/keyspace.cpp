@@ -223,11 +223,13 @@ run_request(detail::keyspace_machine& space, detail::request_client& client, cod
     }
     const std::span<const std::uint32_t> named(failed.data(), std::min(failed.size(), named_shards_max));
     const std::string rest = fmt::format(" and {} more", failed.size() - named.size());
+    // To a node that is shut out, the healthy members seem to be missing.
+    const std::string blamed =
+        space->shared().node.is_fenced() ? "" : fmt::format("; missing nodes: {}", fmt::join(missing, ", "));
     const std::string reason =
-        fmt::format("too few copies have answered for these shards of keyspace '{}': {}{}; missing nodes: {} "
-                    "(shard {}: {})",
-                    options.name, fmt::join(named, ", "), named.size() < failed.size() ? rest : "",
-                    fmt::join(missing, ", "), failed.front(), first.reason);
+        fmt::format("too few copies have answered for these shards of keyspace '{}': {}{}{} (shard {}: {})",
+                    options.name, fmt::join(named, ", "), named.size() < failed.size() ? rest : "", blamed,
+                    failed.front(), first.reason);
     co_return result<shard_list>(result<>::rejected(first.error, reason), std::move(failed));
 }
 

@@ -223,6 +223,11 @@ BOOST_AUTO_TEST_CASE(a_node_that_was_removed_for_good_stays_out_until_its_direct
         BOOST_TEST(
             (reason.find("this node is shut out") != reason.npos && reason.find("loss") == reason.npos),
             reason);
+        const call_options everywhere(consistency_level::all, 1s);
+        const std::string barred = here.await(gone, cut_off->space.read_barrier({0}, everywhere)).reason;
+        BOOST_TEST(
+            (barred.find("this node is shut out") != barred.npos && barred.find("missing") == barred.npos),
+            barred);
 
         // Not even a clock that is far behind keeps the new data out.
         gone.options.incarnation = 1;

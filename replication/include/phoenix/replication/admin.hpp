@@ -140,8 +140,8 @@ public:
     /// `departure`. If a loss is accepted, the outcome `ok` has a reason that names it.
     ///
     /// The linked members are asked first, and a rejection changes nothing. The errors are:
-    /// - errc::invalid_request: `node` is the local node, is linked to a member that has answered, or was never a
-    ///   member; or departure::for_good may lose data. The reason names the shards.
+    /// - errc::invalid_request: `node` is the local node, is linked to a member that has answered, or is unknown to
+    ///   this node; or departure::for_good may lose data. The reason names the shards.
     /// - errc::memory_full: the node's shards would take a member over its memory limit.
     /// - errc::unavailable: a linked member has not answered in time.
     [[nodiscard]] net::task<result<std::uint64_t>> remove(node_id node, departure kind = departure::for_good,
