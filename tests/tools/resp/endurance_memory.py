@@ -9,14 +9,16 @@ A peer with a disk also keeps its last 65,536 batches, which take about 30 MiB. 
 make that many. So each measurement first replaces all of them by batches of one size.
 
 Both logs are thus full once in each measurement, so a leak that the peer does not count raises the peak of its resident
-size (VmHWM). The present size would be a poor measure. It depends on whether the peer has trimmed its heap yet, and on
-whether the freed entries lie between live batches: then a trim returns 9 MiB instead of 13.
+size during that measurement (VmHWM). The size after the snapshot is a coarser measure. It depends on whether the peer
+has trimmed its heap yet, and on whether the freed entries lie between live batches: then a trim returns 9 MiB instead
+of 13.
 """
 
 import itertools
 import re
 import time
 from collections import namedtuple
+from pathlib import Path
 
 import search_path  # noqa: F401
 from client_memory import MIB, process_bytes
@@ -26,8 +28,8 @@ from raft_group import send_concurrently
 
 BURST = 1000
 LOGGED_BATCHES_MAX = 65_536
-# A later figure may exceed the early one by this much. The peak also depends on fragmentation, and on the faults.
-USED_SLACK, PEAK_SLACK = 2 * MIB, 8 * MIB
+# A later figure may exceed the early one by this much. The last two also depend on fragmentation.
+USED_SLACK, PEAK_SLACK, RESIDENT_SLACK = 2 * MIB, 12 * MIB, 20 * MIB
 
 Sample = namedtuple("Sample", "process minute used resident peak is_leader")
 
@@ -47,6 +49,11 @@ def fill_batch_logs(peers):
     expect(set(logged) == {LOGGED_BATCHES_MAX}, f"expected full logs of batches, found {logged}")
 
 
+def reset_peak(peer):
+    """Otherwise, a high peak during an early fault would hide a leak. See proc_pid_clear_refs(5)."""
+    Path(f"/proc/{peer.process.pid}/clear_refs").write_text("5")
+
+
 def sample(peer, minute):
     """Returns the lowest of a few readings, since buffers come and go."""
     readings = [time.sleep(0.5) or (peer.info("memory")["used_memory"], peer.memory_bytes()) for _ in range(6)]
@@ -56,6 +63,8 @@ def sample(peer, minute):
 
 def measure(peers, minute):
     """Returns a sample for each peer. Precondition: the load is paused."""
+    for peer in peers:
+        reset_peak(peer)
     fill_batch_logs(peers)
     receivers = itertools.cycle(peers)
 
@@ -82,8 +91,8 @@ def describe(found):
 
 def expect_level(early, later):
     """Compares each later sample with the peer's early one. If the peer is new, or has another role now, the largest early
-    sample of that role stands in for it. Any process may have led in between, so peaks are compared with the highest one."""
-    grown, early_peak = [], max(each.peak for each in early.values())
+    sample of that role stands in for it."""
+    grown = []
     for peer, after in sorted((item for late in later for item in late.items()), key=lambda item: item[0].number):
         alike = {each: found for each, found in early.items() if found.is_leader == after.is_leader}
         expect(alike, "expected a leader and a follower in the early measurement")
@@ -91,6 +100,7 @@ def expect_level(early, later):
         relation = ("the same process" if after.process is before.process else "restarted" if peer in alike else
                     "in another role" if peer in early else "a newcomer")
         say(f"memory of {peer.name} ({relation}): {describe(before)}; {describe(after)}")
-        if after.used > before.used + USED_SLACK or after.peak > early_peak + PEAK_SLACK:
+        if (after.used > before.used + USED_SLACK or after.peak > before.peak + PEAK_SLACK
+                or after.resident > before.resident + RESIDENT_SLACK):
             grown.append(f"{peer.name} (minute {after.minute:.0f})")
     expect(not grown, f"expected level memory, but it has grown at {', '.join(grown)}")
