@@ -13,6 +13,7 @@ OPERATIONS = "phoenix_bench_operations"
 PROGRAMS = (*CONTESTANTS.values(), PAUSES, OPERATIONS)
 SMALL, LARGE = 1000, 100_000 # keys
 PATIENCE_SECONDS = 300
+REPAIR_INTERVAL = 30 # seconds; the default of anti_entropy_options::interval
 # Callgrind would count each byte of a `rep movsb` or `rep stosb` as an instruction.
 WITHOUT_REP = "GLIBC_TUNABLES=glibc.cpu.x86_rep_movsb_threshold=1000000000:glibc.cpu.x86_rep_stosb_threshold=1000000000"
 
@@ -49,8 +50,10 @@ def cpu_and_memory(setup):
                 for name, program in rotated(CONTESTANTS, number):
                     found, = programs.output(setup.folder / program, *load(programs, setup, "cpu", keys, burst, rate, 1))
                     yield f"{scene_name(keys, burst)}: CPU time", "µs", name, found["cpu_us"]
-                    if (keys, burst) == (LARGE, 1):
-                        yield f"{keys:,} keys: memory for a key", "bytes", name, found["key_bytes"]
+    # A node builds its index for repair at the first periodic comparison, so a short round would show too little memory.
+    for name, program in CONTESTANTS.items():
+        found, = programs.output(setup.folder / program, *load(programs, setup, "cpu", LARGE, 100, 300, REPAIR_INTERVAL + 5))
+        yield f"{LARGE:,} keys: memory for a key", "bytes", name, found["key_bytes"]
 
 
 def instructions(setup):

@@ -11,14 +11,13 @@ from pathlib import Path
 
 from benchmarks import durable, memory, placed, raft, resp
 from benchmarks.etcd import Etcd
-from benchmarks.library import OURS
+from benchmarks.library import OURS, REPAIR_INTERVAL
 from benchmarks.programs import ProgramFailed, rotated
 from benchmarks.resp import cpu_us
 from peers.processes import Cluster
 from peers.resp import encode
 
 PROGRAMS = (resp.PEER, resp.LOADER)
-REPAIR_INTERVAL = 30 # seconds; the default of repair_options::interval
 MEMORY_COURSE = "memory in each second" # a row for a plot, which no table shows
 
 

@@ -29,9 +29,20 @@ struct row {
 
 using stored_row = replication::value<row>;
 
+[[nodiscard]] replication::node_options options_of(const settings& options, std::uint64_t id,
+                                                   std::uint16_t peer_port) {
+    replication::node_options chosen = bench::loopback_node(id, peer_port);
+    // The periodic comparison follows the real clock. Callgrind slows it down so much that it would last for most
+    // rounds of one run, and miss those of the next.
+    if (options.measured == quantity::instructions) {
+        chosen.repair.interval = 0s;
+    }
+    return chosen;
+}
+
 struct side {
     side(const settings& options, std::uint64_t id, std::uint16_t peer_port)
-        : loop(bench::quiet_loop(options.busy_poll)), node(loop, bench::loopback_node(id, peer_port)) {
+        : loop(bench::quiet_loop(options.busy_poll)), node(loop, options_of(options, id, peer_port)) {
         for (std::size_t key = 0; key < options.keys; ++key) {
             keys.push_back(bench::key_of(key));
         }
