@@ -47,6 +47,7 @@ PREFIXES = ("", "p:", "raft:")
 
 DEADLINE = 4_000_000_000 # in the year 2096
 PATIENCE_SECONDS = 60
+RUN_SECONDS_MAX = 600 # for which the recorded cluster runs in one check
 SAMPLES, SAMPLE_BYTES_MAX = 8, 3000 # for each kind of frame
 NOTE = 193 # the kind of a recording's notes
 
@@ -126,6 +127,20 @@ def expect_contents(peer, expected, keys=ALL_KEYS):
 
 def revisions_of(peer, keys):
     return {key: until_served(peer, "PHOENIX.RAFT", "REVISION", key)[1] for key in keys if key.startswith("raft:")}
+
+
+def lifetimes_of(peer, keys):
+    """Returns the value and the remaining seconds of each consensus key that has a deadline."""
+    found = {key: [until_served(peer, command, key) for command in ("GET", "TTL")] for key in keys if key.startswith("raft:")}
+    return {key: [value, seconds] for key, (value, seconds) in found.items() if seconds >= 0}
+
+
+def expect_lifetimes(peer, recorded):
+    """A group's time stops while its peers are down. So its keys keep their lifetimes, and their deadlines move."""
+    found = lifetimes_of(peer, recorded)
+    expect(found.keys() == recorded.keys() and all(found[key][0] == value and abs(found[key][1] - seconds) <= RUN_SECONDS_MAX
+                                                   for key, (value, seconds) in recorded.items()),
+           f"expected the lifetimes {recorded} at {peer.name}, found {found}")
 
 
 # --- Files.
@@ -246,6 +261,7 @@ def record_cluster(given, folder):
             expect_contents(peer, contents)
         save(folder / "keys.json", contents)
         save(folder / "revisions.json", revisions_of(peers[0], contents))
+        save(folder / "lifetimes.json", lifetimes_of(peers[0], contents))
         Admin(given).expect(0, "Raft group keys", "backup", folder / "backup.bin", at=peers[0])
         for peer in peers:
             peer.kill()
@@ -259,7 +275,9 @@ def record_cluster(given, folder):
 
 
 def check_directories(given, folder):
-    contents = load(folder / "keys.json")
+    recorded, lifetimes = load(folder / "keys.json"), load(folder / "lifetimes.json")
+    keys = [key for key in ALL_KEYS if key not in lifetimes]
+    contents = {key: value for key, value in recorded.items() if key not in lifetimes}
     with Cluster(given.program, CLUSTER, SECRET) as cluster:
         unpack(folder / "directories.tar.xz", cluster.folder)
         ports = free_ports(3)
@@ -269,8 +287,9 @@ def check_directories(given, folder):
             Admin(given).expect(0, "journal:", "journal", peer.data)
         start_peers(peers)
         for peer in peers:
-            expect_contents(peer, contents)
-        expect(revisions_of(peers[0], contents) == load(folder / "revisions.json"), "expected the recorded revisions")
+            expect_contents(peer, contents, keys)
+            expect_lifetimes(peer, lifetimes)
+        expect(revisions_of(peers[0], recorded) == load(folder / "revisions.json"), "expected the recorded revisions")
         until_voting(peers)
         for peer, prefix in zip(peers, PREFIXES):
             # These commands are idempotent, so they can be repeated after an election.
@@ -282,7 +301,7 @@ def check_directories(given, folder):
                 until_served(peer, "SADD", prefix + "snapshot:set", "e")
                 contents[prefix + "snapshot:set"][1].append("e")
         for peer in peers:
-            expect_contents(peer, contents)
+            expect_contents(peer, contents, keys)
             expect("damaged" not in peer.log_text(), f"expected {peer.name} to find no damage:\n{peer.log_text()}")
 
 
