@@ -6,7 +6,7 @@ their memory level, under an hour of faults.
 
 The peers have disks, a Raft-managed member list, placed keys, TLS links, a password and a metrics port. Clients use all
 of them, while the faults of `Faults` occur one at a time. Each fault occurs at least once, so the shortest run takes
-about five minutes. After each fault, the clients pause, and the test checks that
+about ten minutes. After each fault, the clients pause, and the test checks that
 - all peers have the same contents;
 - each string has its last confirmed value or a later one, and deleted strings and elements stay absent;
 - each counter has grown by at least its confirmed increments, and by at most all increments;
@@ -222,6 +222,9 @@ class Run:
         measure(self.peers, 0)
         for fault in self.random.sample(self.faults.repeated, len(self.faults.repeated)):
             self.inject(fault)
+        # Queues and free lists grow by 0.8 MiB between a process's first two measurements, and not in the third. Those
+        # faults have started new processes, whose early samples may be compared with later ones of old processes.
+        measure(self.peers, self.elapsed() / 60)
         early = measure(self.peers, self.elapsed() / 60)
         later = []
         for share in (0.45, 0.85):
