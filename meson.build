@@ -3,11 +3,18 @@ project('phoenix', 'c', 'cpp',
   version: run_command('sed', '-n', 's/^#define PHOENIX_VERSION_STRING //p', files('common/include/phoenix/config.hpp'),
     check: true).stdout().strip('"\n'),
   license: 'Apache-2.0', meson_version: '>=1.0',
-  default_options: ['cpp_std=c++20', 'buildtype=debugoptimized', 'warning_level=2', 'default_library=static'])
+  default_options: ['buildtype=debugoptimized', 'warning_level=2', 'default_library=static'])
 
 fs = import('fs')
 python = import('python').find_installation('python3')
 cxx = meson.get_compiler('cpp')
+if cxx.version().version_compare(cxx.get_id() == 'gcc' ? '<16' : '<22')
+  error('expected g++ 16 or clang 22 or newer, found', cxx.get_id(), cxx.version())
+endif
+# In Meson 1.0, the option cpp_std has no value for C++23.
+if not get_option('cpp_std').endswith('++26')
+  add_project_arguments('-std=c++23', language: 'cpp')
+endif
 add_project_arguments(cxx.get_supported_arguments(
   '-Wshadow=local', '-Wnon-virtual-dtor', '-Wconversion', '-Wno-sign-conversion'), language: 'cpp')
 if cxx.get_id() == 'gcc'

@@ -1,6 +1,6 @@
 # Writes one ctest test for each top-level suite of a test program that was just linked. This script takes the variables
 # EXECUTABLE, EMULATOR, NAME, OUTPUT, TIMEOUT and ENVIRONMENT. A suite counts as skipped if all of its cases were.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 set(command ${EMULATOR} "${EXECUTABLE}")
 list(JOIN command "]==] [==[" quoted_command)
 execute_process(COMMAND ${command} --list_content

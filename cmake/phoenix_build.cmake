@@ -1,7 +1,13 @@
 # Settings shared by all targets: language level, warnings and sanitizers.
-if(NOT CMAKE_CXX_STANDARD MATCHES "^2[0-9]$")
-  set(CMAKE_CXX_STANDARD 20)
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16 OR
+   CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 22)
+  message(FATAL_ERROR "expected g++ 16 or clang 22 or newer, found ${CMAKE_CXX_COMPILER} ${CMAKE_CXX_COMPILER_VERSION}")
 endif()
+if(NOT CMAKE_CXX_STANDARD MATCHES "^2[3-9]$")
+  set(CMAKE_CXX_STANDARD 23)
+endif()
+# Phoenix has no modules, and CMake leaves sources that it scans for them out of unity builds.
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
@@ -68,7 +74,7 @@ endif()
 
 add_library(phoenix_options INTERFACE)
 set_target_properties(phoenix_options PROPERTIES EXPORT_NAME options)
-target_compile_features(phoenix_options INTERFACE cxx_std_20)
+target_compile_features(phoenix_options INTERFACE cxx_std_23)
 target_include_directories(phoenix_options INTERFACE
   "$<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/common/include>" "$<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>")
 
@@ -80,7 +86,7 @@ target_compile_options(phoenix_warnings INTERFACE
   # builds, clang warns about names that two sources declare.
   $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wshadow=local>
   $<$<AND:$<NOT:$<BOOL:${CMAKE_UNITY_BUILD}>>,$<COMPILE_LANG_AND_ID:CXX,Clang>>:-Wshadow>
-  # g++ 12.2 reports false positives in inlined standard and Boost containers.
+  # g++ reports false positives in inlined standard and Boost containers.
   $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread>
   # At -O3, g++ also reports false positives in code that concatenates strings.
   $<$<AND:$<CONFIG:Release>,$<COMPILE_LANG_AND_ID:CXX,GNU>>:-Wno-restrict -Wno-stringop-overread -Wno-maybe-uninitialized>

@@ -43,6 +43,10 @@ set(CPACK_DEBIAN_PROGRAMS_DESCRIPTION "A replicated node for Redis clients, and 
 set(CPACK_DEBIAN_PROGRAMS_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PROGRAMS_PACKAGE_SUGGESTS redis-tools)
 set(CPACK_DEBIAN_PROGRAMS_PACKAGE_DEPENDS adduser)
+if(NOT CMAKE_EXE_LINKER_FLAGS MATCHES "-static-libstdc")
+  # dpkg-shlibdeps omits a library that belongs to no package, such as that of a compiler from elsewhere.
+  string(APPEND CPACK_DEBIAN_PROGRAMS_PACKAGE_DEPENDS ", libstdc++6 (>= 16)")
+endif()
 # An upgrade keeps the operator's version of the files that conffiles lists.
 set(CPACK_DEBIAN_PROGRAMS_PACKAGE_CONTROL_EXTRA conffiles postinst prerm postrm)
 list(TRANSFORM CPACK_DEBIAN_PROGRAMS_PACKAGE_CONTROL_EXTRA PREPEND "${PROJECT_SOURCE_DIR}/cmake/debian/")
@@ -50,7 +54,7 @@ set(CPACK_DEBIAN_PROGRAMS_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 
 set(CPACK_DEBIAN_DEVELOPMENT_PACKAGE_NAME libphoenix-dev)
 set(CPACK_DEBIAN_DEVELOPMENT_PACKAGE_SECTION libdevel)
-set(CPACK_DEBIAN_DEVELOPMENT_DESCRIPTION "Headers and static libraries for C++20, with files for CMake and pkg-config.")
+set(CPACK_DEBIAN_DEVELOPMENT_DESCRIPTION "Headers and static libraries for C++23, with files for CMake and pkg-config.")
 set(CPACK_DEBIAN_DEVELOPMENT_PACKAGE_SUGGESTS "libasio-dev, python3")
 set(CPACK_DEBIAN_DEVELOPMENT_PACKAGE_DEPENDS
   "libboost-dev (>= 1.81) | libboost1.81-dev, libssl-dev (>= 3.0), pkg-config, zlib1g-dev")

@@ -2,7 +2,7 @@
 # CXX names one, or if there is no clang that is new enough and has a fitting standard library.
 function(phoenix_validate_clang is_valid program)
   set(source "${CMAKE_BINARY_DIR}/CMakeFiles/validate_clang.cpp")
-  file(WRITE "${source}" "#include <version>\n#if __clang_major__ < 19 || _GLIBCXX_RELEASE < 12\n#error\n#endif\n")
+  file(WRITE "${source}" "#include <version>\n#if __clang_major__ < 22 || _GLIBCXX_RELEASE < 16\n#error\n#endif\n")
   execute_process(COMMAND "${program}" -E "${source}" RESULT_VARIABLE status OUTPUT_QUIET ERROR_QUIET)
   if(NOT status EQUAL 0)
     set(${is_valid} FALSE PARENT_SCOPE)
@@ -10,7 +10,7 @@ function(phoenix_validate_clang is_valid program)
 endfunction()
 
 if(NOT CMAKE_CXX_COMPILER AND NOT DEFINED ENV{CXX})
-  find_program(CMAKE_CXX_COMPILER NAMES clang++-19 clang++ clang++-20 clang++-21 clang++-22 clang++-23
+  find_program(CMAKE_CXX_COMPILER NAMES clang++-22 clang++ clang++-23
     VALIDATOR phoenix_validate_clang)
   if(NOT CMAKE_CXX_COMPILER)
     unset(CMAKE_CXX_COMPILER CACHE)

@@ -3,8 +3,9 @@
 Each build treats warnings as errors, and is not optimized unless CXXFLAGS says so. Its peer must form one cluster with
 the peer of this system's release build, and each must read the other's data.
 
-Compilers and libraries come from conda-forge, through micromamba. For aarch64, they come from this system's package
-sources, which must be Debian's. Downloads, builds and logs stay in build/matrix; delete it to get newer versions.
+Compilers and libraries come from conda-forge, through micromamba. For aarch64, only libstdc++ does; the rest comes from
+this system's package sources, which must be Debian's. Downloads, builds and logs stay in build/matrix; delete it to get
+newer versions.
 """
 
 import argparse
@@ -101,10 +102,10 @@ def with_cmake(job, packages, standard, scope, flags=""):
     job.compare_peers()
 
 
-def with_meson(job, packages, standard):
+def with_meson(job, packages):
     job.use_toolchain(packages)
     job.run("configuring", "meson", "setup", "--reconfigure", job.build, "--werror", "--buildtype=plain", "--unity=on",
-            "--unity-size=128", f"-Dcpp_std=c++{standard}", "-Dbenchmarks=false", "-Dtest_folders=codec")
+            "--unity-size=128", "-Dbenchmarks=false", "-Dtest_folders=codec")
     job.run("compiling", "ninja", "-C", job.build, "-j", job.jobs, "-k0", PEER, "tests/codec/phoenix_tests_codec")
     job.run("testing", job.build / "tests/codec/phoenix_tests_codec")
     job.compare_peers()
@@ -128,7 +129,7 @@ def unpack_arm_libraries(job, root):
     job.run("downloading", *apt, "install", "--yes", "--download-only", "--no-install-recommends", *ARM_LIBRARIES.split(),
             owner.partition(":")[0])
     for package in state.glob("archives/*.deb"):
-        # The cross-compiler has its own headers of the C and C++ libraries, which may be of another version.
+        # The headers of the C and C++ libraries come from elsewhere, and may be of another version.
         if not re.match(r"(libc6|linux-libc|libgcc-\d+|libstdc\+\+-\d+)-dev_", package.name):
             subprocess.run(["dpkg-deb", "--extract", package, root], check=True)
     for link in [path for path in root.rglob("*") if path.is_symlink() and path.readlink().is_absolute()]:
@@ -144,11 +145,16 @@ def on_aarch64(job):
     root = job.folder / "root"
     if not (root / "complete").exists():
         unpack_arm_libraries(job, root)
-    libraries = f"{root}/usr/lib/aarch64-linux-gnu:{root}/lib/aarch64-linux-gnu"
+    # Debian's cross-compiler is too old, so clang compiles against the libstdc++ of conda-forge.
+    prefix = job.download(job.folder / "packages", "libstdcxx-devel_linux-aarch64>=16 libgcc-devel_linux-aarch64>=16")
+    gcc, = prefix.glob("lib/gcc/aarch64-*/*")
+    target = f"--target=aarch64-linux-gnu --gcc-install-dir={gcc} -isystem /usr/aarch64-linux-gnu/include"
+    libraries = f"{gcc}:{root}/usr/lib/aarch64-linux-gnu:{root}/lib/aarch64-linux-gnu"
     emulator = ["qemu-aarch64", "-L", str(root if (root / "lib").exists() else root / "usr"), "-E", f"LD_LIBRARY_PATH={libraries}"]
-    job.env.update(CC="aarch64-linux-gnu-gcc", CXX="aarch64-linux-gnu-g++", PKG_CONFIG_SYSROOT_DIR=str(root),
+    job.env.update(CC="clang-22", CXX="clang++-22", CFLAGS=target, PKG_CONFIG_SYSROOT_DIR=str(root),
+                   LDFLAGS="-fuse-ld=lld -B/usr/aarch64-linux-gnu/lib -L/usr/aarch64-linux-gnu/lib",
                    PKG_CONFIG_LIBDIR=f"{root}/usr/lib/aarch64-linux-gnu/pkgconfig",
-                   CXXFLAGS=f"-idirafter {root}/usr/include/aarch64-linux-gnu {job.env.get('CXXFLAGS', '')}")
+                   CXXFLAGS=f"{target} -idirafter {root}/usr/include/aarch64-linux-gnu {job.env.get('CXXFLAGS', '')}")
     job.test_with_cmake(CODEC, "-DCMAKE_SYSTEM_NAME=Linux", "-DCMAKE_SYSTEM_PROCESSOR=aarch64", f"-DCMAKE_FIND_ROOT_PATH={root}",
                         f"-DCMAKE_CROSSCOMPILING_EMULATOR={';'.join(emulator)}",
                         # Debian's CMake package of Snappy has absolute paths, so pkg-config must find that library.
@@ -161,14 +167,12 @@ def on_aarch64(job):
 
 # For each row: a description, a function, and its arguments. conda-forge's Boost.Test needs libstdc++.
 ROWS = {
-    "gcc13": ("C++20; the tests of net and codec", with_cmake, "gxx=13", 20, RUNTIME),
-    "gcc14": ("C++23; the tests of codec", with_cmake, "gxx=14", 23, CODEC),
-    "gcc15": ("C++20, OpenSSL 4; the tests of net and codec", with_cmake, "gxx=15 openssl>=4", 20, RUNTIME),
     "gcc16": ("C++23; all programs and unit tests", with_cmake, "gxx=16", 23, UNIT_TESTS),
-    "clang": ("libstdc++, C++23, Meson; the tests of codec", with_meson, "clangxx", 23),
-    "libc++": ("clang, C++20; simulated clusters", with_cmake, "clangxx libcxx-devel", 20, SIMULATION,
+    "c++26": ("g++, OpenSSL 4; the tests of net and codec", with_cmake, "gxx>=16 openssl>=4", 26, RUNTIME),
+    "clang": ("libstdc++, C++23, Meson; the tests of codec", with_meson, "clangxx gxx>=16"),
+    "libc++": ("clang, C++23; simulated clusters", with_cmake, "clangxx libcxx-devel", 23, SIMULATION,
                "-stdlib=libc++"),
-    "aarch64": ("cross-compiled, under QEMU; the tests of codec", on_aarch64),
+    "aarch64": ("cross-compiled by clang, under QEMU; the tests of codec", on_aarch64),
     "service": ("the release build, inside services with the newest Asio and Boost.Asio", in_a_service),
 }
 

@@ -35,7 +35,7 @@ constexpr std::uint64_t high_bits = 0x8080'8080'8080'8080;
 /// Returns true if any of the floating-point numbers is -0.0 or NaN. `Bits` is an unsigned number of their size.
 template <class Bits>
 [[nodiscard]] bool find_odd_floats(std::span<const std::byte> numbers, Bits infinity) noexcept {
-    // g++ 12 does not vectorize loops at -O2.
+    // Explicit vectors make the speed independent of what a compiler vectorizes at -O2.
     using lanes [[gnu::vector_size(16)]] = Bits;
     constexpr Bits sign = Bits{1} << (8 * sizeof(Bits) - 1);
     lanes found{};

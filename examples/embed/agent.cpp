@@ -55,7 +55,7 @@ void report(const std::string& action, const replication::result<>& result) {
 }
 
 net::task<> work(agent<worker_state>* worker, std::string job) {
-    // g++ 12.2 can miscompile a lambda in the same expression as co_await, so each one gets a name first.
+    // g++ miscompiles some larger expressions with co_await, so each lambda gets a name first.
     const auto count = [](auto counter) {
         counter.increment();
     };

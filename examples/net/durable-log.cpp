@@ -217,7 +217,7 @@ net::sim::outcome keep(const net::sim::run_options& options) {
         return net::sim::conclude(all, "the log was not recovered, or is empty");
     }
     for (const std::string& line : acknowledged) {
-        if (std::ranges::find(found, line) == found.end()) {
+        if (!std::ranges::contains(found, line)) {
             return net::sim::conclude(all, "\"" + line + "\" was acknowledged, but is lost");
         }
     }

@@ -63,7 +63,7 @@ host_and_port host_and_port::parse(std::string_view text) {
     const std::string_view port = text.substr(colon + 1);
     if (host.starts_with('[') && host.ends_with(']') && host.size() > 2) {
         host = host.substr(1, host.size() - 2);
-    } else if (host.find(':') != std::string_view::npos) {
+    } else if (host.contains(':')) {
         refuse("an IPv6 address in brackets, as in [::1]:7000");
     }
     host_and_port found{std::string(host), 0};
@@ -111,7 +111,7 @@ task<std::vector<endpoint>> resolve_address(std::string text) {
     if (const auto address = endpoint::try_parse(text)) {
         co_return std::vector<endpoint>(1, *address);
     }
-    if (text.starts_with('[') && text.find('%') != std::string::npos) {
+    if (text.starts_with('[') && text.contains('%')) {
         // Probably an IPv6 address with an unknown interface. DNS cannot help, so let parse() throw its error.
         co_return std::vector<endpoint>(1, endpoint::parse(text));
     }

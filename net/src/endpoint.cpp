@@ -33,7 +33,7 @@ std::string in_quotes(std::string_view text) {
 
 template <std::size_t N>
 bool copy_terminated(std::string_view text, char (&buffer)[N]) noexcept {
-    if (text.empty() || text.size() >= N || text.find('\0') != std::string_view::npos) {
+    if (text.empty() || text.size() >= N || text.contains('\0')) {
         return false;
     }
     std::memcpy(buffer, text.data(), text.size());
@@ -90,7 +90,7 @@ struct endpoint::reader {
         if (name.size() > max_unix_name_bytes) {
             return "the name of a Unix socket may have at most 107 bytes: use a shorter one";
         }
-        if (!abstract && name.find('\0') != std::string_view::npos) {
+        if (!abstract && name.contains('\0')) {
             return "the path of a Unix socket may not contain a zero byte";
         }
         out = endpoint{};
@@ -118,7 +118,7 @@ struct endpoint::reader {
         if (bracketed) {
             return v6(address.substr(1, address.size() - 2), *port, out);
         }
-        if (address.find(':') != std::string_view::npos) {
+        if (address.contains(':')) {
             return "expected an IPv6 address in brackets, as in [::1]:80";
         }
         return v4(address, *port, out);

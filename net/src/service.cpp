@@ -49,7 +49,7 @@ bool is_service_name(std::string_view text) noexcept {
     constexpr std::string_view protocol = "._tcp.";
     const std::size_t dot = text.find('.');
     return text.starts_with('_') && dot != std::string_view::npos && dot > 1 &&
-           text.size() > dot + protocol.size() && text.find(':') == std::string_view::npos &&
+           text.size() > dot + protocol.size() && !text.contains(':') &&
            ::strncasecmp(&text[dot], protocol.data(), protocol.size()) == 0;
 }
 
@@ -64,9 +64,8 @@ task<std::vector<service_record>> resolve_service(std::string name) {
         co_return detail::lookup_failure(name, result);
     }
     // A target with a colon is no host name, and could be mistaken for another kind of address.
-    std::erase_if(records, [](const service_record& each) {
-        return each.target == "." || each.target.find(':') != std::string::npos;
-    });
+    std::erase_if(records,
+                  [](const service_record& each) { return each.target == "." || each.target.contains(':'); });
     order_for_trying(records, here);
     co_return records;
 }

@@ -34,7 +34,7 @@ def measure(given):
     with tempfile.TemporaryDirectory() as generated:
         subprocess.run([sys.executable, "-B", ROOT / "codec/schema/generate.py", Path(generated, "phoenix/codec/detail/generated")],
                        check=True)
-        command = [os.environ.get("CXX", "g++"), "-std=c++20", "-O2", "-DASIO_HAS_CO_AWAIT=1", f"-I{generated}",
+        command = [os.environ.get("CXX", "g++"), "-std=c++23", "-O2", "-DASIO_HAS_CO_AWAIT=1", f"-I{generated}",
                    *(f"-I{folder}" for folder in sorted(ROOT.glob("*/include")))]
         # The rival is compiled before and after each file, since the speed of a machine drifts.
         before = cost_of(command, RIVAL)

@@ -34,7 +34,7 @@ if(PHOENIX_CYCLONE_LIBRARY AND PHOENIX_CYCLONE_IDLC)
   add_custom_command(OUTPUT rival_cyclone.c rival_cyclone.h DEPENDS rival_cyclone.idl
     COMMAND ${PHOENIX_CYCLONE_IDLC} ${CMAKE_CURRENT_SOURCE_DIR}/rival_cyclone.idl)
   phoenix_bench_program(rival_cyclone "rival_cyclone.cpp;${CMAKE_CURRENT_BINARY_DIR}/rival_cyclone.c" ${PHOENIX_CYCLONE_LIBRARY})
-  target_compile_features(rival_cyclone PRIVATE cxx_std_20)
+  target_compile_features(rival_cyclone PRIVATE cxx_std_23)
   target_include_directories(rival_cyclone SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 endif()
 

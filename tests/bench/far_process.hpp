@@ -23,7 +23,7 @@ class far_process {
 public:
     /// The child process calls `work(board)`, and then ends.
     template <class Work>
-    explicit far_process(const Work& work) : board_(new(shared_memory()) Board{}) {
+    explicit far_process(const Work& work) : board_(new (shared_memory()) Board{}) {
         const pid_t parent = getpid();
         pid_ = fork();
         if (pid_ < 0) {

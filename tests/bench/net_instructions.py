@@ -22,7 +22,7 @@ def output_of(*command, **options):
 def build(prefix, program):
     flags = output_of("pkg-config", "--cflags", "--libs", "phoenix_net",
                       env={**os.environ, "PKG_CONFIG_PATH": f"{prefix}/lib/pkgconfig"})
-    output_of("g++", "-std=c++20", "-O2", Path(__file__).with_suffix(".cpp"), "-o", program, *flags.split())
+    output_of("g++", "-std=c++23", "-O2", Path(__file__).with_suffix(".cpp"), "-o", program, *flags.split())
     return program
 
 

@@ -433,7 +433,7 @@ int main(int count, char** words) try {
         return 2;
     }
     for (const scene& each : scenes) {
-        if (std::string_view(each.name).find(only) != std::string_view::npos) {
+        if (std::string_view(each.name).contains(only)) {
             each.play(each);
         }
     }

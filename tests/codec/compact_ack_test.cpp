@@ -73,7 +73,7 @@ BOOST_AUTO_TEST_CASE(an_invalid_compact_report_is_refused) {
     const auto refuses = [](const char* text, const std::vector<unsigned char>& payload,
                             const limits& bounds = {}) {
         const std::string why = why_refused(payload, bounds);
-        BOOST_TEST(why.find(text) != std::string::npos, "expected '" << text << "', found '" << why << "'");
+        BOOST_TEST(why.contains(text), "expected '" << text << "', found '" << why << "'");
     };
     // One entry: batch 9 of 5/6.
     BOOST_TEST(why_refused({0, 1, 1, 5, 6, 9}) == "");

@@ -372,9 +372,7 @@ template <class Message>
 [[nodiscard]] inline frame some_frame(random_frames& from) {
     using maker = frame (*)(random_frames&);
     static const std::vector<maker> makers = [] {
-        std::vector<maker> all{[](random_frames& source) {
-            return some_batch(source, 20);
-        }};
+        std::vector<maker> all{[](random_frames& source) { return some_batch(source, 20); }};
         const auto add = [&]<class Message>() {
             all.push_back(&some_frame_with<Message>);
         };

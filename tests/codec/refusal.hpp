@@ -23,7 +23,7 @@ template <class Call>
 }
 
 [[nodiscard]] inline bool says(const std::string& text, const std::string& part) {
-    return text.find(part) != std::string::npos;
+    return text.contains(part);
 }
 
 } // namespace phoenix::codec::testing

@@ -5,8 +5,6 @@ phoenix_boost_tests(crdt phoenix::crdt rapidcheck)
 if(NOT PHOENIX_SANITIZE)
   # Unlike other tests, these run longer than they compile: thousands of random histories take seven times as long at -O0.
   target_compile_options(phoenix_tests_crdt PRIVATE ${CMAKE_CXX_FLAGS_QUICK})
-  # When g++ 12.2 optimizes, it falsely warns of reads beyond the inline part of a small vector.
-  target_compile_options(phoenix_tests_crdt PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-stringop-overread>)
 endif()
 # These sources are slow to compile, so a unity build combines at most 13 of them at a time.
 set_target_properties(phoenix_tests_crdt PROPERTIES UNITY_BUILD_BATCH_SIZE 13)

@@ -347,13 +347,13 @@ BOOST_AUTO_TEST_CASE_TEMPLATE(hostile_bytes_are_refused, each, both) {
         bytes[bytes.size() - index] = static_cast<std::byte>(value);
         BOOST_CHECK_EXCEPTION(
             (void)decode<typename each::flag>(bytes), decode_error,
-            [&](const decode_error& e) { return std::string(e.what()).find(expected) != std::string::npos; });
+            [&](const decode_error& e) { return std::string(e.what()).contains(expected); });
     }
     auto twice = good;
     twice[twice.size() - 3] = std::byte(2);
     twice.insert(twice.end(), good.end() - 2, good.end());
     BOOST_CHECK_EXCEPTION((void)decode<typename each::flag>(twice), decode_error, [](const decode_error& e) {
-        return std::string(e.what()).find("ascending order") != std::string::npos;
+        return std::string(e.what()).contains("ascending order");
     });
     // An unknown operation.
     byte_writer out;

@@ -269,9 +269,7 @@ struct highest_number {
 
 template <class T>
 std::string report_on() {
-    return laws::to_string(laws::check_gc<T>({.mutate = [](T& state, auto&, auto&) {
-        return state;
-    }}));
+    return laws::to_string(laws::check_gc<T>({.mutate = [](T& state, auto&, auto&) { return state; }}));
 }
 
 } // namespace
@@ -354,7 +352,7 @@ BOOST_AUTO_TEST_CASE(the_counterexample_is_short_and_shows_the_states) {
     const std::string& shown = found.find("collection")->counterexample;
     BOOST_TEST(std::ranges::count(shown, '\n') <= 12, shown);
     for (const char* const part : {"replica ", " collect", "before = ", "stable = ", "after = "}) {
-        BOOST_TEST(shown.find(part) != std::string::npos, shown);
+        BOOST_TEST(shown.contains(part), shown);
     }
 }
 
@@ -376,9 +374,9 @@ BOOST_AUTO_TEST_CASE(an_incomplete_concept_is_reported) {
     const std::string shown = report_on<misspelt>();
     for (const char* const part : {"gc_members: BROKEN", "T remove_all(", "has_garbage() const",
                                    "T forgotten(", "bool forgets_alone"}) {
-        BOOST_TEST(shown.find(part) != std::string::npos, shown);
+        BOOST_TEST(shown.contains(part), shown);
     }
-    BOOST_TEST(shown.find("collect(") == std::string::npos, shown);
+    BOOST_TEST(!shown.contains("collect("), shown);
 }
 
 BOOST_AUTO_TEST_CASE(a_type_must_describe_the_data_that_readers_see) {
@@ -390,7 +388,7 @@ BOOST_AUTO_TEST_CASE(a_type_must_describe_the_data_that_readers_see) {
         void collect(const opaque&, const replica_id&) {}
     };
 
-    BOOST_TEST(report_on<opaque>().find("add observe()") != std::string::npos);
+    BOOST_TEST(report_on<opaque>().contains("add observe()"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

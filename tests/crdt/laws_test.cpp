@@ -210,7 +210,7 @@ private:
     }
 
     void note(std::uint64_t node) {
-        if (std::ranges::find(arrived_, node) == arrived_.end()) {
+        if (!std::ranges::contains(arrived_, node)) {
             arrived_.push_back(node);
         }
     }
@@ -237,7 +237,7 @@ void breaks(const char* law) {
     const laws::law_result* const result = found.find(law);
     BOOST_TEST_REQUIRE((result != nullptr), law);
     BOOST_TEST(!result->holds, law << " held for flaw " << static_cast<int>(Wrong));
-    BOOST_TEST(result->counterexample.find("after these steps (case ") != std::string::npos);
+    BOOST_TEST(result->counterexample.contains("after these steps (case "));
 }
 
 /// A leaderboard. Once it is full, a tie goes to the entry that came first.
@@ -323,7 +323,7 @@ BOOST_AUTO_TEST_CASE(a_wrong_join_of_the_dense_form_of_a_sketch_is_found) {
     const auto subject = joining<forgetful_sketch>(
         [](laws::random_source& random) { return forgetful_sketch{{random.next()}, {}}; });
     const laws::report found = check_only(laws::all_laws(subject), "commutativity");
-    BOOST_TEST(found.laws.at(0).counterexample.find("a smaller capacity") != std::string::npos);
+    BOOST_TEST(found.laws.at(0).counterexample.contains("a smaller capacity"));
 }
 
 BOOST_AUTO_TEST_CASE(a_correct_type_satisfies_every_law) {
@@ -363,13 +363,13 @@ BOOST_AUTO_TEST_CASE(the_counterexample_is_short) {
     const std::string& shown = found.find("inflation")->counterexample;
     // The shortest counterexample has three mutations, the last of which breaks the law.
     BOOST_TEST(std::ranges::count(shown, '\n') <= 7, shown);
-    BOOST_TEST(shown.find("before = ") != std::string::npos, shown);
+    BOOST_TEST(shown.contains("before = "), shown);
 }
 
 BOOST_AUTO_TEST_CASE(a_law_fails_if_a_mutator_throws) {
     const laws::report found = check_only(laws::all_laws(subject_with<flaw::throws>()), "commutativity");
     BOOST_TEST(!found.all_hold());
-    BOOST_TEST(found.find("commutativity")->counterexample.find("three is too many") != std::string::npos);
+    BOOST_TEST(found.find("commutativity")->counterexample.contains("three is too many"));
 }
 
 BOOST_AUTO_TEST_CASE(equal_seeds_produce_equal_histories) {

@@ -338,15 +338,14 @@ BOOST_AUTO_TEST_CASE(hostile_bytes_are_refused) {
         bytes[bytes.size() - index] = static_cast<std::byte>(value);
         BOOST_CHECK_EXCEPTION(
             (void)decode<mv_register<std::uint8_t>>(bytes), decode_error,
-            [&](const decode_error& e) { return std::string(e.what()).find(expected) != std::string::npos; });
+            [&](const decode_error& e) { return std::string(e.what()).contains(expected); });
     }
     auto twice = good;
     twice[twice.size() - 4] = std::byte(2);
     twice.insert(twice.end(), good.end() - 3, good.end());
-    BOOST_CHECK_EXCEPTION((void)decode<mv_register<std::uint8_t>>(twice), decode_error,
-                          [](const decode_error& e) {
-                              return std::string(e.what()).find("ascending order") != std::string::npos;
-                          });
+    BOOST_CHECK_EXCEPTION(
+        (void)decode<mv_register<std::uint8_t>>(twice), decode_error,
+        [](const decode_error& e) { return std::string(e.what()).contains("ascending order"); });
 }
 
 BOOST_AUTO_TEST_SUITE_END()

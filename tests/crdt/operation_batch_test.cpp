@@ -97,9 +97,8 @@ BOOST_AUTO_TEST_CASE(is_full_at_100_operations_by_default) {
     batch_type small(operation_batch_options{1});
     small.add<words>("tags", say::add{"one"});
     BOOST_TEST(small.is_full());
-    BOOST_CHECK_EXCEPTION(batch_type(operation_batch_options{0}), std::system_error, [](const auto& e) {
-        return std::string(e.what()).find("operations_max") != std::string::npos;
-    });
+    BOOST_CHECK_EXCEPTION(batch_type(operation_batch_options{0}), std::system_error,
+                          [](const auto& e) { return std::string(e.what()).contains("operations_max"); });
 }
 
 BOOST_AUTO_TEST_CASE(refused_operations_are_reported_and_the_others_applied) {

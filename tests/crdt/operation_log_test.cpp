@@ -85,10 +85,7 @@ laws::subject<Log> subject_of(Draw draw, bool compacts) {
                     }
                     return log.apply(here, draw(random));
                 },
-            .show =
-                [](const Log& log) {
-                    return "\n" + to_string(crdt::explain(log));
-                }};
+            .show = [](const Log& log) { return "\n" + to_string(crdt::explain(log)); }};
 }
 
 template <class Log, class Draw>

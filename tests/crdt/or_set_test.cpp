@@ -501,7 +501,7 @@ BOOST_AUTO_TEST_CASE(hostile_bytes_with_one_dot_in_two_places_are_refused) {
     bytes[bytes.size() - entry_size - 1] = std::byte(2);
     bytes.insert(bytes.end(), more.end() - entry_size, more.end());
     BOOST_CHECK_EXCEPTION((void)decode<words>(bytes), decode_error, [](const decode_error& e) {
-        return std::string(e.what()).find("each dot only once") != std::string::npos;
+        return std::string(e.what()).contains("each dot only once");
     });
 }
 

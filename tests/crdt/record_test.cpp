@@ -138,7 +138,7 @@ BOOST_AUTO_TEST_CASE(a_record_may_contain_a_text) {
 BOOST_AUTO_TEST_CASE(explanations_contain_the_names_of_fields) {
     accounts mine;
     (void)mine.update(&account::tags, [](auto& tags) { return tags.add(alice, 3); });
-    BOOST_TEST(to_string(explain(mine)).find("tags") != std::string::npos);
+    BOOST_TEST(to_string(explain(mine)).contains("tags"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -39,7 +39,7 @@ template <class T>
 }
 
 [[nodiscard]] inline bool says(const std::string& text, const std::string& part) {
-    return text.find(part) != std::string::npos;
+    return text.contains(part);
 }
 
 } // namespace phoenix::crdt::testing

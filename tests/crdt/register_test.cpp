@@ -527,14 +527,14 @@ BOOST_AUTO_TEST_CASE(hostile_bytes_are_refused) {
         auto bytes = good;
         bytes[bytes.size() - index] = static_cast<std::byte>(value);
         BOOST_CHECK_EXCEPTION((void)decode<reg>(bytes), decode_error, [&](const decode_error& e) {
-            return std::string(e.what()).find(expected) != std::string::npos;
+            return std::string(e.what()).contains(expected);
         });
     }
     auto twice = good;
     twice[twice.size() - 6] = std::byte(2);
     twice.insert(twice.end(), good.end() - 5, good.end());
     BOOST_CHECK_EXCEPTION((void)decode<reg>(twice), decode_error, [](const decode_error& e) {
-        return std::string(e.what()).find("ascending order") != std::string::npos;
+        return std::string(e.what()).contains("ascending order");
     });
     // A logical time that exceeds 32 bits.
     byte_writer out;

@@ -396,8 +396,8 @@ BOOST_AUTO_TEST_CASE(explains_increments_and_resets) {
     (void)counter.increment(alice, 2);
     counter.join(reset);
     const std::string text = to_string(explain(counter));
-    BOOST_TEST(text.find("stands +2 -0 by 1.10:2") != std::string::npos, text);
-    BOOST_TEST(text.find("a reset that has seen +5 -0 of 1.10") != std::string::npos, text);
+    BOOST_TEST(text.contains("stands +2 -0 by 1.10:2"), text);
+    BOOST_TEST(text.contains("a reset that has seen +5 -0 of 1.10"), text);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

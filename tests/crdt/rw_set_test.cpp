@@ -621,7 +621,7 @@ BOOST_AUTO_TEST_CASE(hostile_bytes_are_refused) {
     const auto good = encode(set);
     const auto refused = [](const std::vector<std::byte>& bytes, const std::string& expected) {
         BOOST_CHECK_EXCEPTION((void)decode<small>(bytes), decode_error, [&](const decode_error& e) {
-            return std::string(e.what()).find(expected) != std::string::npos;
+            return std::string(e.what()).contains(expected);
         });
     };
     // The last six bytes: 1 element (7), which has 1 addition (replica index 0, counter 1) and 0 removals.

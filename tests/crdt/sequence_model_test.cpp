@@ -254,7 +254,7 @@ std::string misread(const std::string& text, const testing::causal_history<edit>
             }
         }
     }
-    std::erase_if(expected, [&](char each) { return erased.find(each) != std::string::npos; });
+    std::erase_if(expected, [&](char each) { return erased.contains(each); });
     std::string found = text;
     std::ranges::sort(found);
     std::ranges::sort(expected);
@@ -330,7 +330,7 @@ constexpr std::uint64_t head(std::uint64_t length, std::uint64_t flags) {
 }
 
 bool says(const std::string& refusal, const char* what) {
-    return refusal.find(what) != std::string::npos;
+    return refusal.contains(what);
 }
 
 } // namespace

@@ -51,10 +51,7 @@ laws::subject<page> edits(std::uint64_t longest) {
                     }
                     return text.insert(here, at, typed);
                 },
-            .show =
-                [](const page& text) {
-                    return "\n" + to_string(crdt::explain(text));
-                }};
+            .show = [](const page& text) { return "\n" + to_string(crdt::explain(text)); }};
 }
 
 laws::subject<sequence<std::string>> words() {
@@ -128,8 +125,7 @@ BOOST_AUTO_TEST_CASE(refuses_indexes_beyond_the_end) {
     (void)text.insert(alice, 0, "abc");
     const page before = text;
     const auto refused = [](const std::system_error& e) {
-        return e.code() == errc::invalid_operation &&
-               std::string(e.what()).find("within its 3 elements") != std::string::npos;
+        return e.code() == errc::invalid_operation && std::string(e.what()).contains("within its 3 elements");
     };
     BOOST_CHECK_EXCEPTION((void)text.insert(alice, 4, 'x'), std::system_error, refused);
     BOOST_CHECK_EXCEPTION((void)text.erase(alice, 3), std::system_error, refused);
@@ -271,7 +267,7 @@ BOOST_AUTO_TEST_CASE(an_element_stays_hidden_until_its_parent_arrives) {
     BOOST_TEST(!theirs.is_bottom());
     BOOST_TEST((!theirs.index_of(mine.position_at(1))));
     const auto text = to_string(explain(theirs));
-    BOOST_TEST(text.find("loses \"-\" by 3.10:1 (waits for 2.10:2)") != std::string::npos, text);
+    BOOST_TEST(text.contains("loses \"-\" by 3.10:1 (waits for 2.10:2)"), text);
     theirs.join(second);
     BOOST_TEST(theirs.text().empty());
     theirs.join(decode<page>(encode(theirs)));
@@ -449,11 +445,11 @@ BOOST_AUTO_TEST_CASE(explains_live_and_removed_entries) {
 BOOST_AUTO_TEST_CASE(an_explanation_shows_non_text_bytes_as_numbers) {
     sequence<char> text;
     (void)text.insert({1, 10}, 0, std::string_view("\xff"));
-    BOOST_TEST(to_string(explain(text)).find("0xff") != std::string::npos);
+    BOOST_TEST(to_string(explain(text)).contains("0xff"));
     sequence<std::uint8_t> numbers;
     const std::array<std::uint8_t, 2> bytes{10, 255};
     (void)numbers.insert({1, 10}, 0, bytes);
-    BOOST_TEST(to_string(explain(numbers)).find("10, 255") != std::string::npos);
+    BOOST_TEST(to_string(explain(numbers)).contains("10, 255"));
     BOOST_TEST(value_text(0.1F) == "0.1");
     BOOST_TEST(value_text('\x90') == "144");
 }

@@ -105,7 +105,7 @@ void take_reply(std::string_view& rest, int protocol) {
     expect(!rest.empty());
     const char kind = rest.front();
     const std::string_view line = take_line(rest);
-    expect(std::string_view(protocol == 2 ? "+-:$*" : "+-:$*_#,=%~").find(kind) != std::string_view::npos);
+    expect(std::string_view(protocol == 2 ? "+-:$*" : "+-:$*_#,=%~").contains(kind));
     if (std::string_view(":$*=%~").find(kind) == std::string_view::npos) {
         return;
     }

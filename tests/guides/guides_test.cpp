@@ -909,8 +909,8 @@ BOOST_AUTO_TEST_CASE(a_program_adds_its_own_metrics) {
     });
     orders.add();
     const std::string page = telemetry::to_string(metrics.collect()); // the node's metrics and yours
-    BOOST_TEST(page.find("tea_orders_total{sort=\"green\"} 1") != std::string::npos);
-    BOOST_TEST(page.find("tea_pots 2") != std::string::npos);
+    BOOST_TEST(page.contains("tea_orders_total{sort=\"green\"} 1"));
+    BOOST_TEST(page.contains("tea_pots 2"));
 }
 
 BOOST_AUTO_TEST_CASE(a_quota_is_one_request) {
@@ -961,7 +961,7 @@ BOOST_AUTO_TEST_CASE(a_recording_shows_the_deltas_of_a_registered_type) {
     const bool is_complete = frame_printer(printable, {.is_json = true}).print_file(path, out);
     std::filesystem::remove(path);
     BOOST_TEST(is_complete);
-    BOOST_TEST(out.str().find("oolong") != std::string::npos);
+    BOOST_TEST(out.str().contains("oolong"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -48,7 +48,7 @@ net::task<> serve_http(node& node, node_monitor& monitor) {
             has_reply.set();
         });
         co_await has_reply.wait();
-        BOOST_TEST(reply.find(text) != std::string::npos, "the reply to " << path);
+        BOOST_TEST(reply.contains(text), "the reply to " << path);
     }
 }
 

@@ -3,7 +3,8 @@
 The forms are `co_await x;`, `auto r = co_await x;` (or another declaration with `=`), `r = co_await x;` and
 `co_return co_await x;`, where `x` contains no brace, lambda, `?:`, `&&` or `||`. In addition, a lambda with captures
 must not be a coroutine, `co_await` must not be inside a test or assertion macro, and `await_suspend` must return void
-or bool, not a coroutine handle. docs/reference/building.md lists the forbidden forms and their effects. Each form has a fixture.
+or bool, not a coroutine handle. docs/reference/building.md lists the known faults. The law also forbids similar forms, which
+older versions of g++ miscompiled. Each form has a fixture.
 """
 
 import re

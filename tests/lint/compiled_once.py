@@ -33,7 +33,7 @@ def main():
     compiler, nm = sys.argv[1:]
     with tempfile.TemporaryDirectory() as folder:
         compiled = Path(folder, "use.o")
-        subprocess.run([compiler, "-std=c++20", *tree.include_flags(), "-xc++", "-c", "-", "-o", compiled],
+        subprocess.run([compiler, "-std=c++23", *tree.include_flags(), "-xc++", "-c", "-", "-o", compiled],
                        input=SOURCE, text=True, check=True)
         symbols = subprocess.check_output([nm, "--demangle", "--defined-only", compiled], text=True)
     for part in PARTS:

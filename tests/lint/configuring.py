@@ -11,7 +11,7 @@ import unittest
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-PARENT = f"""cmake_minimum_required(VERSION 3.25)
+PARENT = f"""cmake_minimum_required(VERSION 4.4)
 project(parent LANGUAGES CXX)
 list(APPEND CMAKE_MODULE_PATH ${{PROJECT_SOURCE_DIR}})
 foreach(name IN ITEMS fmt::fmt asio::asio flatbuffers::flatbuffers xxHash::xxhash Boost::headers ZLIB::ZLIB zstd::libzstd)

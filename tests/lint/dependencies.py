@@ -13,7 +13,7 @@ SCRIPT = ROOT / "scripts/install-dependencies"
 # The compiler lacks the headers that match $LACKS, until apt-get has installed something.
 PROGRAMS = {
     "g++": 'case $* in *print-file-name*) echo "$0" ;; *) ! grep "$LACKS" || [ -f installed ] ;; esac',
-    "cmake": "echo cmake version 3.31.6",
+    "cmake": "echo cmake version 4.4.0",
     "ninja": "", "python3": "", "flatc": "", "pkg-config": "", "setpriv": "", "dnf": "", "pacman": "",
     "id": 'echo "${USER_ID:-1000}"',
     "sudo": ': >asked_for_root; exec "$@"',
@@ -69,16 +69,16 @@ class Dependencies(unittest.TestCase):
             self.assertEqual((done.returncode, done.asked_for_root), (1, False))
             self.assertIn(f"\n    {names}\n", done.stderr)
 
-    def test_first_commands_on_debian_13(self):
-        done = run("tests", LACKS="boost", BOOST="1.83.0.2+b2", LLVM="19")
+    def test_first_commands_on_a_fresh_system(self):
+        done = run("tests", LACKS="boost", BOOST="1.83.0.2+b2", LLVM="22")
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertRegex(" ".join(done.installed),
-                         "--no-remove libboost-dev libboost-test-dev -.* --no-remove clang-19 lld-19 ccache clang-format-19$")
+                         "--no-remove libboost-dev libboost-test-dev -.* --no-remove clang-22 lld-22 ccache clang-format-22$")
 
     def test_root_gets_clang_if_apt_has_it(self):
-        self.assertEqual(run("demo", USER_ID="0", LLVM="21").installed[-3:], ["clang-21", "lld-21", "ccache"])
-        self.assertEqual(run("demo", USER_ID="0", LLVM="18").installed[-2:], ["--no-remove", "ccache"])
-        self.assertEqual(run("demo", USER_ID="0", LLVM="21", OFFLINE="yes").returncode, 0)
+        self.assertEqual(run("demo", USER_ID="0", LLVM="23").installed[-3:], ["clang-23", "lld-23", "ccache"])
+        self.assertEqual(run("demo", USER_ID="0", LLVM="21").installed[-2:], ["--no-remove", "ccache"])
+        self.assertEqual(run("demo", USER_ID="0", LLVM="23", OFFLINE="yes").returncode, 0)
 
     def test_debian_12_gets_a_newer_boost_than_its_default(self):
         self.assertIn("libboost-test1.81-dev", run("tests", LACKS="boost", **DEBIAN_12).installed)

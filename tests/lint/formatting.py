@@ -1,4 +1,4 @@
-"""The format law: all C and C++ files are formatted by clang-format 19 with .clang-format.
+"""The format law: all C and C++ files are formatted by clang-format 22 with .clang-format.
 
 Without options, the script only checks the formatting. With --fix, it formats the files.
 """
@@ -11,7 +11,7 @@ import sys
 import tree
 
 SKIPPED = 77
-TOOL = os.environ.get("CLANG_FORMAT", "clang-format-19")
+TOOL = os.environ.get("CLANG_FORMAT", "clang-format-22")
 
 
 def run(root, arguments, files):
@@ -19,7 +19,7 @@ def run(root, arguments, files):
     try:
         return subprocess.run([TOOL, style, *arguments, *files], cwd=root, capture_output=True, text=True)
     except FileNotFoundError:
-        print(f"skipped: {TOOL} is not installed (Debian: clang-format-19)")
+        print(f"skipped: {TOOL} is not installed (Debian: clang-format-22)")
         sys.exit(SKIPPED)
 
 

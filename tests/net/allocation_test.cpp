@@ -287,7 +287,7 @@ BOOST_AUTO_TEST_CASE(all_ways_to_allocate_memory_are_counted) {
     std::free(kept);
     const std::size_t count = taken.stop();
     BOOST_TEST(count == 5u);
-    BOOST_TEST(taken.first_index().find("malloc") != std::string::npos, taken.first_index());
+    BOOST_TEST(taken.first_index().contains("malloc"), taken.first_index());
 }
 
 ON_EACH_DRIVER(a_hundred_thousand_sends_and_receives_allocate_nothing) {

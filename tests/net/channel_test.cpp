@@ -391,12 +391,12 @@ ON_EACH_DRIVER(destroying_a_channel_with_waiters_aborts) {
         loop l(options_on(driver));
         l.run(destroy_while_somebody_waits());
     });
-    BOOST_TEST(words.find("destroyed while coroutines wait for it") != std::string::npos, words);
+    BOOST_TEST(words.contains("destroyed while coroutines wait for it"), words);
 }
 
 BOOST_AUTO_TEST_CASE(a_channel_without_capacity_aborts) {
     const std::string words = last_words([] { const channel<int> none(0); });
-    BOOST_TEST(words.find("holds at least one value") != std::string::npos, words);
+    BOOST_TEST(words.contains("holds at least one value"), words);
 }
 
 BOOST_AUTO_TEST_CASE(try_send_accepts_a_temporary) {

@@ -39,7 +39,7 @@ std::string refusal(std::string_view text) {
 }
 
 bool contains(std::string_view text, std::string_view part) {
-    return text.find(part) != std::string_view::npos;
+    return text.contains(part);
 }
 
 template <typename Native>

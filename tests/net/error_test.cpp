@@ -21,7 +21,7 @@ constexpr errc library_conditions[] = {
 };
 
 bool contains(const std::string& text, const std::string& part) {
-    return text.find(part) != std::string::npos;
+    return text.contains(part);
 }
 
 } // namespace

@@ -19,11 +19,10 @@ void check_parsed(std::string_view text, std::string_view host, std::uint16_t po
 }
 
 void check_refused(std::string_view text, std::string_view expected) {
-    BOOST_CHECK_EXCEPTION(static_cast<void>(host_and_port::parse(text)), std::system_error,
-                          [&](const std::system_error& e) {
-                              return e.code() == errc::invalid_endpoint &&
-                                     std::string_view(e.what()).find(expected) != std::string_view::npos;
-                          });
+    BOOST_CHECK_EXCEPTION(
+        static_cast<void>(host_and_port::parse(text)), std::system_error, [&](const std::system_error& e) {
+            return e.code() == errc::invalid_endpoint && std::string_view(e.what()).contains(expected);
+        });
 }
 
 } // namespace

@@ -105,7 +105,7 @@ BOOST_AUTO_TEST_CASE(the_length_of_a_line_is_limited) {
         const reading got = read_parts(parts, five);
         BOOST_TEST((got.lines == std::vector<std::string>{"12345"}));
         BOOST_TEST((got.failure == std::errc::message_size), got.failure.message());
-        BOOST_TEST(got.words.find("at most 5 bytes") != std::string::npos, got.words);
+        BOOST_TEST(got.words.contains("at most 5 bytes"), got.words);
     }
 }
 

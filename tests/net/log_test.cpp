@@ -107,7 +107,7 @@ void log_to_closed_pipe() {
 }
 
 bool contains(std::string_view text, std::string_view part) {
-    return text.find(part) != std::string_view::npos;
+    return text.contains(part);
 }
 
 } // namespace

@@ -16,7 +16,7 @@ using namespace phoenix::net;
 using namespace phoenix::net::testing;
 
 bool contains(const std::string& text, const std::string& part) {
-    return text.find(part) != std::string::npos;
+    return text.contains(part);
 }
 
 template <class Change>

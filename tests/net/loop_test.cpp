@@ -276,7 +276,7 @@ BOOST_AUTO_TEST_CASE(a_task_that_never_obeys_a_stop_aborts_the_program_with_advi
         while (stubborn.stop_requested()) {
         }
     });
-    BOOST_TEST(words.find("errc::canceled") != std::string::npos, words);
+    BOOST_TEST(words.contains("errc::canceled"), words);
 }
 
 ON_EACH_DRIVER(the_threads_of_the_library_block_signals) {
@@ -410,7 +410,7 @@ ON_EACH_DRIVER(running_a_loop_inside_its_own_run_aborts) {
         loop l(options_on(driver));
         l.run(run_inside_run());
     });
-    BOOST_TEST(words.find("await the task, or spawn it") != std::string::npos, words);
+    BOOST_TEST(words.contains("await the task, or spawn it"), words);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -50,8 +50,7 @@ task<> ask_a_closed_file_for_its_path() {
 }
 
 void expect_words(const std::string& words, const std::string& part) {
-    BOOST_TEST(words.find(part) != std::string::npos,
-               "expected \"" << part << "\", found \"" << words << '"');
+    BOOST_TEST(words.contains(part), "expected \"" << part << "\", found \"" << words << '"');
 }
 
 } // namespace

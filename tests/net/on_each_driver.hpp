@@ -70,7 +70,7 @@ public:
     [[nodiscard]] std::size_t count(std::string_view part) const {
         std::size_t found = 0;
         for (const std::string& each : messages_) {
-            found += each.find(part) != std::string::npos ? 1 : 0;
+            found += each.contains(part) ? 1 : 0;
         }
         return found;
     }

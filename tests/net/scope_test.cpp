@@ -365,7 +365,7 @@ ON_EACH_DRIVER(destroying_a_scope_with_running_children_aborts_with_advice) {
         loop l(options_on(driver));
         l.run(destroy_a_running_scope());
     });
-    BOOST_TEST(words.find("co_await close() first") != std::string::npos, words);
+    BOOST_TEST(words.contains("co_await close() first"), words);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -363,10 +363,9 @@ ON_EACH_DRIVER(errors_name_the_invalid_option) {
     serve_options crossed;
     crossed.first_pause = 2s;
     std::string message = here.run(message_of(serve_with(none)));
-    BOOST_TEST(message.find("serve_options.max_connections is 0, expected 1 to") != std::string::npos,
-               message);
+    BOOST_TEST(message.contains("serve_options.max_connections is 0, expected 1 to"), message);
     message = here.run(message_of(serve_with(crossed)));
-    BOOST_TEST(message.find("serve_options.longest_pause") != std::string::npos, message);
+    BOOST_TEST(message.contains("serve_options.longest_pause"), message);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

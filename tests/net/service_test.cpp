@@ -214,8 +214,8 @@ BOOST_AUTO_TEST_CASE(targets_are_ordered_by_priority_and_then_at_random_by_weigh
 BOOST_AUTO_TEST_CASE(a_target_without_an_address_is_skipped_unless_it_is_the_only_one) {
     BOOST_TEST(simulated_service({{1, 0, 1, "gone.test."}, {2, 0, 2, "host.test."}}).ports() == "2");
     BOOST_TEST(simulated_service({{1, 0, 1, "gone.test."}}).ports().starts_with("resolve gone.test."));
-    BOOST_TEST(simulated_service({{0, 0, 0, "."}}).ports().find("does not offer") != std::string::npos);
-    BOOST_TEST(simulated_service({{0, 0, 1, "a:b."}}).ports().find("does not offer") != std::string::npos);
+    BOOST_TEST(simulated_service({{0, 0, 0, "."}}).ports().contains("does not offer"));
+    BOOST_TEST(simulated_service({{0, 0, 1, "a:b."}}).ports().contains("does not offer"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

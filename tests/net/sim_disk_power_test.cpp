@@ -94,7 +94,7 @@ BOOST_AUTO_TEST_CASE(unsynchronized_writes_are_lost_kept_or_torn) {
         const std::string found = content(its, file);
         lost += found == sectors(8, 'o') ? 1 : 0;
         left += found == sectors(8, 'n') ? 1 : 0;
-        torn += found.find('o') != std::string::npos && found.find('n') != std::string::npos ? 1 : 0;
+        torn += found.contains('o') && found.contains('n') ? 1 : 0;
         counted += its.counted().torn_writes;
         BOOST_TEST(its.counted().kept_sectors + its.counted().lost_sectors == 8U);
         BOOST_TEST(its.counted().kept_sectors * sector_bytes ==
@@ -170,7 +170,7 @@ BOOST_AUTO_TEST_CASE(truncation_is_atomic) {
         const bool is_old = found == sectors(4, 'o');
         before += is_old ? 1 : 0;
         after += found.empty() ? 1 : 0;
-        BOOST_TEST((is_old || found.find('o') == std::string::npos), "seed " << seed);
+        BOOST_TEST((is_old || !found.contains('o')), "seed " << seed);
     }
     BOOST_TEST(before > 20U);
     BOOST_TEST(after > 20U);
@@ -390,8 +390,8 @@ BOOST_AUTO_TEST_CASE(directories_are_independent_but_a_move_between_them_is_atom
         its.lose_power();
         const std::vector<std::string> one = names(its, "/one");
         const std::vector<std::string> two = names(its, "/two");
-        const bool is_moved = std::ranges::find(two, "a") != two.end();
-        BOOST_TEST(is_moved != (std::ranges::find(one, "a") != one.end()), "seed " << seed);
+        const bool is_moved = std::ranges::contains(two, "a");
+        BOOST_TEST(is_moved != (std::ranges::contains(one, "a")), "seed " << seed);
         // If the move has survived, so have the earlier changes in both directories.
         if (is_moved) {
             BOOST_TEST(one == std::vector<std::string>{"b"}, boost::test_tools::per_element());

@@ -56,7 +56,7 @@ BOOST_AUTO_TEST_CASE(a_write_may_be_misdirected) {
         const std::string in_meant = content(its, meant);
         const std::string in_other = content(its, other);
         BOOST_TEST(in_meant.substr(1024, 512) == sectors(1, 'a'));
-        const bool is_here = in_meant.find('x') != std::string::npos;
+        const bool is_here = in_meant.contains('x');
         BOOST_TEST((is_here ? in_meant : in_other).find('x') % sector_bytes == 0U);
         BOOST_TEST(std::ranges::count(in_meant + in_other, 'x') == 512);
         ++(is_here ? here : there);
@@ -266,14 +266,12 @@ BOOST_AUTO_TEST_CASE(invalid_disk_plans_are_refused) {
         return "";
     };
     BOOST_TEST(words([](disk_plan&) {}).empty());
-    BOOST_TEST(words([](disk_plan& options) {
-                   options.sync = nanoseconds(-1);
-               }).find("sim::disk_plan.sync") != std::string::npos);
-    BOOST_TEST(words([](disk_plan& options) { options.stall_rate = 1'000'001; }).find("stall_rate") !=
-               std::string::npos);
+    BOOST_TEST(
+        words([](disk_plan& options) { options.sync = nanoseconds(-1); }).contains("sim::disk_plan.sync"));
+    BOOST_TEST(words([](disk_plan& options) { options.stall_rate = 1'000'001; }).contains("stall_rate"));
     BOOST_TEST(words([](disk_plan& options) {
                    options.capacity_bytes = ~std::uint64_t(0);
-               }).find("capacity_bytes") != std::string::npos);
+               }).contains("capacity_bytes"));
 }
 
 BOOST_AUTO_TEST_CASE(paths_are_resolved_as_on_linux) {

@@ -576,14 +576,13 @@ BOOST_AUTO_TEST_CASE(invalid_fault_plans_are_refused) {
         return "";
     };
     BOOST_TEST(words([](sim::fault_plan&) {}).empty());
-    BOOST_TEST(words([](sim::fault_plan& faults) { faults.cuts.every = -1ns; }).find("cuts.every") !=
-               std::string::npos);
+    BOOST_TEST(words([](sim::fault_plan& faults) { faults.cuts.every = -1ns; }).contains("cuts.every"));
     BOOST_TEST(words([](sim::fault_plan& faults) {
                    faults.kills.shortest = 2s;
                    faults.kills.longest = 1s;
-               }).find("kills.shortest") != std::string::npos);
-    BOOST_TEST(words([](sim::fault_plan& faults) { faults.buggify_rate = 1'000'001; }).find("buggify_rate") !=
-               std::string::npos);
+               }).contains("kills.shortest"));
+    BOOST_TEST(
+        words([](sim::fault_plan& faults) { faults.buggify_rate = 1'000'001; }).contains("buggify_rate"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -195,7 +195,7 @@ task<> fail_to_write(alone& here) {
     co_await put(made, 0, std::string(4096, 'a'));
     here.behave([](sim::disk_plan& options) { options.write_error_rate = always; });
     const std::string words = co_await words_of(put(made, 0, std::string(4096, 'b')));
-    BOOST_TEST(words.find("write 4096 bytes at 0 of /a") != std::string::npos, words);
+    BOOST_TEST(words.contains("write 4096 bytes at 0 of /a"), words);
     BOOST_TEST(here.all.counted_on_disks().write_errors == 1U);
     here.behave([](sim::disk_plan&) {});
     const std::string part = co_await content_of(made);
@@ -238,7 +238,7 @@ task<> fail_to_sync(alone& here) {
     const std::error_code taken = co_await code_of(made.preallocate(0, 100));
     BOOST_TEST((taken == make_error(EIO)));
     const std::string words = co_await words_of(made.sync_data());
-    BOOST_TEST(words.find("an earlier synchronization failed") != std::string::npos, words);
+    BOOST_TEST(words.contains("an earlier synchronization failed"), words);
     // These calls failed without sending a request to the disk.
     BOOST_TEST(here.all.counted_on_disks().syncs == syncs);
     co_await read_and_drop(made);

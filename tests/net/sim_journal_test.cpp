@@ -270,8 +270,7 @@ BOOST_AUTO_TEST_CASE(a_page_escapes_hostile_text) {
         .add({.text = hostile});
     const std::string escaped =
         R"(\u003c/script>\u003cscript>alert(1)\u003c/script>\u003c!--\"\\\u000a\u0001)";
-    BOOST_TEST(page.str().find("\"title\":\"" + escaped + "\",\"verdict\":\"" + escaped + "\"") !=
-               std::string::npos);
+    BOOST_TEST(page.str().contains("\"title\":\"" + escaped + "\",\"verdict\":\"" + escaped + "\""));
     BOOST_TEST(page.str().ends_with("[0,\"note\",0,0,0,0,\"" + escaped + "\"]\n"));
     // If the journal's text were not escaped, `page` would have more HTML tags than `plain`.
     BOOST_TEST(std::ranges::count(page.str(), '<') == std::ranges::count(plain.str(), '<'));

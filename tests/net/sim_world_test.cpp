@@ -236,7 +236,7 @@ BOOST_AUTO_TEST_CASE(nodes_are_resolved_by_name) {
     BOOST_TEST((found == std::vector{other.address().with_port(80), one.address().with_port(80)}));
     one.here().spawn(look_up("dc.internal", found));
     all.run_for(1s);
-    BOOST_TEST(one.failure().find("dc.internal") != std::string::npos, one.failure());
+    BOOST_TEST(one.failure().contains("dc.internal"), one.failure());
 }
 
 BOOST_AUTO_TEST_CASE(a_host_in_brackets_is_not_resolved) {
@@ -248,7 +248,7 @@ BOOST_AUTO_TEST_CASE(a_host_in_brackets_is_not_resolved) {
     BOOST_TEST((found == std::vector{endpoint::loopback_v6(80)}));
     one.here().spawn(look_up("[::1]", found));
     all.run_for(1s);
-    BOOST_TEST(one.failure().find("[::1]") != std::string::npos, one.failure());
+    BOOST_TEST(one.failure().contains("[::1]"), one.failure());
 }
 
 BOOST_AUTO_TEST_CASE(connections_beyond_the_backlog_time_out) {
@@ -290,14 +290,10 @@ BOOST_AUTO_TEST_CASE(invalid_plans_are_refused) {
         return "";
     };
     BOOST_TEST(words([](sim::plan&) {}).empty());
-    BOOST_TEST(words([](sim::plan& options) { options.latency = -1ns; }).find("sim::plan.latency") !=
-               std::string::npos);
-    BOOST_TEST(words([](sim::plan& options) { options.short_rate = 1'000'001; }).find("short_rate") !=
-               std::string::npos);
-    BOOST_TEST(words([](sim::plan& options) { options.connect_retry = 0ns; }).find("connect_retry") !=
-               std::string::npos);
-    BOOST_TEST(words([](sim::plan& options) { options.connection_bytes = 0; }).find("connection_bytes") !=
-               std::string::npos);
+    BOOST_TEST(words([](sim::plan& options) { options.latency = -1ns; }).contains("sim::plan.latency"));
+    BOOST_TEST(words([](sim::plan& options) { options.short_rate = 1'000'001; }).contains("short_rate"));
+    BOOST_TEST(words([](sim::plan& options) { options.connect_retry = 0ns; }).contains("connect_retry"));
+    BOOST_TEST(words([](sim::plan& options) { options.connection_bytes = 0; }).contains("connection_bytes"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -32,7 +32,7 @@ using namespace phoenix::net;
 using namespace std::chrono_literals;
 
 bool contains(std::string_view text, std::string_view part) {
-    return text.find(part) != std::string_view::npos;
+    return text.contains(part);
 }
 
 template <typename Options>

@@ -211,7 +211,7 @@ task<> read_too_much() {
         message = e.what();
     }
     BOOST_TEST((code == errc::end_of_stream));
-    BOOST_TEST(message.find("expected 7 more bytes") != std::string::npos, message);
+    BOOST_TEST(message.contains("expected 7 more bytes"), message);
     co_await ends.right.read_exactly(std::span<std::byte>());
 }
 

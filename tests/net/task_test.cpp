@@ -278,7 +278,7 @@ ON_EACH_DRIVER(an_exception_propagates_through_a_thousand_awaits) {
 
 ON_EACH_DRIVER(starting_a_task_twice_aborts) {
     const auto expect_words = [](const std::string& words) {
-        BOOST_TEST(words.find("a task is started once") != std::string::npos, words);
+        BOOST_TEST(words.contains("a task is started once"), words);
     };
     expect_words(last_words([=] {
         loop l(options_on(driver));

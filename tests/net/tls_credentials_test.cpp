@@ -21,7 +21,7 @@ using testing::test_authority;
 constexpr wall_time now(1'600'000'000s);
 
 void expect_words(const std::string& text, std::string_view words) {
-    BOOST_TEST(text.find(words) != std::string::npos, "expected \"" << words << "\" in: " << text);
+    BOOST_TEST(text.contains(words), "expected \"" << words << "\" in: " << text);
 }
 
 [[nodiscard]] std::string refusal_of(const tls_credentials& credentials, const tls_options& options = {}) {

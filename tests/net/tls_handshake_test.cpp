@@ -65,8 +65,7 @@ public:
 
 void expect_error(const tls_end& own, std::error_code code, std::string_view words) {
     BOOST_TEST((own.code == code), "expected \"" << code.message() << "\", found \"" << own.message << '"');
-    BOOST_TEST(own.message.find(words) != std::string::npos,
-               "expected \"" << words << "\" in: " << own.message);
+    BOOST_TEST(own.message.contains(words), "expected \"" << words << "\" in: " << own.message);
 }
 
 /// Presents an identity on each side in turn. The other side must name the cause, and this side must learn of it.
@@ -365,9 +364,7 @@ BOOST_AUTO_TEST_CASE(an_authority_is_replaced_in_three_steps_without_a_refusal) 
     const std::function<void(tls_credentials&)> steps[] = {
         [&](tls_credentials& own) { own.authorities += next.certificate(); },
         [&](tls_credentials& own) { own.identities = {next.issue({"DNS:server.test"})}; },
-        [&](tls_credentials& own) {
-            own.authorities = next.certificate();
-        }};
+        [&](tls_credentials& own) { own.authorities = next.certificate(); }};
     for (const auto& step : steps) {
         change(true, step);
         change(false, step);

@@ -173,7 +173,7 @@ ON_EACH_DRIVER(an_empty_vector_aborts) {
         loop l(options_on(driver));
         l.run(race_of_none());
     });
-    BOOST_TEST(words.find("at least one task") != std::string::npos, words);
+    BOOST_TEST(words.contains("at least one task"), words);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

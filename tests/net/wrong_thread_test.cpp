@@ -97,69 +97,27 @@ task<> use_elsewhere(use what) {
 }
 
 void expect_refusal(const std::string& words) {
-    BOOST_TEST(words.find("on another thread than its own") != std::string::npos, words);
+    BOOST_TEST(words.contains("on another thread than its own"), words);
 }
 
 } // namespace
 
 ON_EACH_DRIVER(using_objects_of_a_running_loop_on_another_thread_aborts) {
     const std::pair<const char*, use> uses[] = {
-        {"event set",
-         [](belongings& all) {
-             all.flag.set();
-         }},
-        {"event reset",
-         [](belongings& all) {
-             all.flag.reset();
-         }},
-        {"timer",
-         [](belongings& all) {
-             all.alarm.set(all.here.now() + 1s);
-         }},
-        {"try_send",
-         [](belongings& all) {
-             static_cast<void>(all.values.try_send(1));
-         }},
-        {"try_receive",
-         [](belongings& all) {
-             static_cast<void>(all.values.try_receive());
-         }},
-        {"channel close",
-         [](belongings& all) {
-             all.values.close();
-         }},
-        {"try_acquire",
-         [](belongings& all) {
-             static_cast<void>(all.slots.try_acquire());
-         }},
-        {"stream reset",
-         [](belongings& all) {
-             all.ends.left.reset();
-         }},
-        {"write",
-         [](belongings& all) {
-             static_cast<void>(all.ends.left.write("x").await_ready());
-         }},
-        {"listener close",
-         [](belongings& all) {
-             all.door.close();
-         }},
-        {"file close",
-         [](belongings& all) {
-             all.opened->close();
-         }},
-        {"loop spawn",
-         [](belongings& all) {
-             all.here.spawn(nothing());
-         }},
-        {"scope spawn",
-         [](belongings& all) {
-             all.children.spawn(nothing());
-         }},
-        {"scope cancel",
-         [](belongings& all) {
-             all.children.cancel();
-         }},
+        {"event set", [](belongings& all) { all.flag.set(); }},
+        {"event reset", [](belongings& all) { all.flag.reset(); }},
+        {"timer", [](belongings& all) { all.alarm.set(all.here.now() + 1s); }},
+        {"try_send", [](belongings& all) { static_cast<void>(all.values.try_send(1)); }},
+        {"try_receive", [](belongings& all) { static_cast<void>(all.values.try_receive()); }},
+        {"channel close", [](belongings& all) { all.values.close(); }},
+        {"try_acquire", [](belongings& all) { static_cast<void>(all.slots.try_acquire()); }},
+        {"stream reset", [](belongings& all) { all.ends.left.reset(); }},
+        {"write", [](belongings& all) { static_cast<void>(all.ends.left.write("x").await_ready()); }},
+        {"listener close", [](belongings& all) { all.door.close(); }},
+        {"file close", [](belongings& all) { all.opened->close(); }},
+        {"loop spawn", [](belongings& all) { all.here.spawn(nothing()); }},
+        {"scope spawn", [](belongings& all) { all.children.spawn(nothing()); }},
+        {"scope cancel", [](belongings& all) { all.children.cancel(); }},
     };
     for (const auto& [name, what] : uses) {
         BOOST_TEST_CONTEXT(name) {

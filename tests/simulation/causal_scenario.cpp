@@ -258,9 +258,7 @@ private:
     const bool has_disks_;
     const std::uint32_t frame_bytes_;
     causal::causal_options delivery_;
-    causal_history history_{[this](const std::string& wrong) {
-        cluster_.blame(wrong);
-    }};
+    causal_history history_{[this](const std::string& wrong) { cluster_.blame(wrong); }};
     const causal_machine* leaver_ = nullptr;
     scenario_cluster<causal_machine> cluster_;
     net::sim::world& world_ = cluster_.world;

@@ -40,7 +40,7 @@ cluster_shape cluster_shape::drawn_from(net::sim::random_source& random) {
     drawn.dials.resize(drawn.nodes);
     const auto dial = [&](std::size_t from, std::size_t to) {
         auto& dials = drawn.dials[from];
-        if (from != to && std::ranges::find(dials, to) == dials.end()) {
+        if (from != to && !std::ranges::contains(dials, to)) {
             dials.push_back(to);
         }
     };

@@ -107,8 +107,7 @@ net::sim::outcome run_durable(const net::sim::run_options& options) {
         // a closing. The members then refuse that directory, and the operator gives it up.
         course.attend = [](cluster& nodes) {
             const replication::node* const damaged = nodes.peer(0);
-            if (damaged != nullptr &&
-                damaged->admin().loading_obstacle().find("closing") != std::string::npos) {
+            if (damaged != nullptr && damaged->admin().loading_obstacle().contains("closing")) {
                 nodes.abandon(0);
             }
         };

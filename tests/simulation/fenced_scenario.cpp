@@ -62,7 +62,7 @@ void replace(cluster& nodes, std::size_t lost, net::sim::random_source& random) 
     };
     nodes.rejoin(lost);
     const auto is_refused = [&] {
-        return nodes.peer(lost)->admin().loading_obstacle().find("closing") != std::string::npos;
+        return nodes.peer(lost)->admin().loading_obstacle().contains("closing");
     };
     if (!all.run_until([&] { return (is_heard() && nodes.peer(lost)->admin().is_fenced()) || is_refused(); },
                        returning_max)) {

@@ -27,7 +27,7 @@ constexpr std::uint64_t mistake_count = 12;
 }
 
 [[nodiscard]] bool has_sound_mark(std::span<const std::byte> payload) {
-    return replication::key_text(payload).find(sound_mark) != std::string_view::npos;
+    return replication::key_text(payload).contains(sound_mark);
 }
 
 struct frame_lie {
@@ -56,14 +56,14 @@ struct frame_lie {
         }
         // A blind change of a body can hit the same columns.
         return field == "rpc_reply.body" && has_sound_mark(payload) &&
-               replication::key_text(payload).find("phoenix.objects") != std::string_view::npos;
+               replication::key_text(payload).contains("phoenix.objects");
     }
 
     /// True if the member misstates which dots are joined, forgotten or closed. The receiver would take live data for
     /// removed, or itself for outdated.
     [[nodiscard]] bool forges_removal() const {
         return field.ends_with(".last_dot") || field.ends_with(".has_states") ||
-               field.find(".restored") != std::string::npos ||
+               field.contains(".restored") ||
                is_in({"transfer_begin.dots", "transfer_begin.mark_", "transfer_begin.is_complete",
                       "closing_report.state", "closing_report.has_more"});
     }

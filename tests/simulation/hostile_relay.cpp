@@ -126,7 +126,7 @@ std::uint64_t hostile_relay::draw_patience() {
 void hostile_relay::eavesdrop(flow& state, std::span<const std::byte> data) {
     state.tail.append(reinterpret_cast<const char*>(data.data()), data.size());
     for (std::size_t word = 0; word < words_.size(); ++word) {
-        seen_[word] = seen_[word] || state.tail.find(words_[word]) != std::string::npos;
+        seen_[word] = seen_[word] || state.tail.contains(words_[word]);
     }
     state.tail.erase(0, state.tail.size() - std::min(state.tail.size(), word_bytes_max));
 }

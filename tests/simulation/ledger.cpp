@@ -179,7 +179,7 @@ std::string ledger::write(replication::node& on) {
 std::string ledger::describe(replication::node& on, const std::string& error) const {
     std::string text;
     for (const auto& [key, record] : records_) {
-        if (error.find(key) == std::string::npos) {
+        if (!error.contains(key)) {
             continue;
         }
         text += "state of " + key + ": units";

@@ -389,9 +389,8 @@ private:
     /// A node that is off the list may hear of a closing before it hears of its ban, and even while its request to join is
     /// being granted. It is then refused after each restart, too. A node that stays a member must never be refused.
     [[nodiscard]] bool is_shut_out(const member_machine& own) const {
-        return own->admin().is_banned() ||
-               ((own.is_joining || !judge_.members().contains(own.id)) &&
-                own->admin().loading_obstacle().find("closing") != std::string::npos);
+        return own->admin().is_banned() || ((own.is_joining || !judge_.members().contains(own.id)) &&
+                                            own->admin().loading_obstacle().contains("closing"));
     }
 
     void empty_banned(member_machine& own) {

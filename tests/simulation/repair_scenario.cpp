@@ -178,9 +178,7 @@ net::sim::outcome run_repair_by(replication::repair_method method, const net::si
     return run_cluster(options, options.adjusted(plan), shape,
                        {.faulty = repair_faulty_time,
                         .disturb = saboteur(options.seed, kind),
-                        .judge = [kind](const cluster& nodes) {
-                            return judge_agreement(nodes, kind);
-                        }});
+                        .judge = [kind](const cluster& nodes) { return judge_agreement(nodes, kind); }});
 }
 
 } // namespace

@@ -128,7 +128,7 @@ public:
 
 /// True if a damaged node reports that only repair_directory() can end its loading.
 [[nodiscard]] inline bool asks_for_repair(replication::node& node) {
-    return node.admin().loading_obstacle().find("waiting will not help") != std::string::npos;
+    return node.admin().loading_obstacle().contains("waiting will not help");
 }
 
 } // namespace phoenix::simulation

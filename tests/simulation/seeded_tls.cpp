@@ -34,9 +34,9 @@ void use_in_openssl(const RAND_METHOD* method) {
 } // namespace
 
 seeded_tls::seeded_tls(std::uint64_t seed) {
-    static const RAND_METHOD method{nullptr, &fill_for_openssl, nullptr, nullptr, &fill_for_openssl, [] {
-                                        return 1;
-                                    }};
+    static const RAND_METHOD method{nullptr, &fill_for_openssl, nullptr,
+                                    nullptr, &fill_for_openssl, [] {
+                                        return 1; }};
     // The machine's configuration selects algorithms, so a seed would not repeat on another machine.
     OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG, nullptr);
     use_in_openssl(&method);

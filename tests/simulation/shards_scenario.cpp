@@ -320,7 +320,7 @@ private:
         const replication::result<> removed = co_await remove(own, other, kind);
         if (removed.outcome == replication::outcome::rejected) {
             ledger_.cancel_loss(loss);
-            other.refusals += removed.reason.find("may lose") != std::string::npos ? 1 : 0;
+            other.refusals += removed.reason.contains("may lose") ? 1 : 0;
         } else if (removed && other.stage == machine_stage::lost) {
             ++tallies_[is_checked ? "checked_removals" : "accepted_losses"];
             other.stage = machine_stage::banned;

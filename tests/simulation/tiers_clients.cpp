@@ -182,7 +182,7 @@ net::task<> tiers_clients::repeat(process* own, net::nanoseconds pause, bool is_
             }
             own->machine.note(e.what());
             // A handle refuses to read on if a replica has lost what it has read.
-            if (std::string_view(e.what()).find("open the agent again") != std::string_view::npos) {
+            if (std::string_view(e.what()).contains("open the agent again")) {
                 own->fields = own->self.open_agent<tiers::agent_state>("1");
             }
         }

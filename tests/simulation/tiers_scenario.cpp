@@ -198,8 +198,7 @@ private:
         // A disk that misdirects writes can drop the end of the journal without a trace, and with it a closing. The
         // members then refuse that directory, and the operator empties it, as the node advises.
         const auto is_refused = [&own] {
-            return own.has_damaging_disk &&
-                   own->admin().loading_obstacle().find("closing") != std::string::npos;
+            return own.has_damaging_disk && own->admin().loading_obstacle().contains("closing");
         };
         while (!own->admin().is_fenced() && !is_refused()) {
             co_await net::sleep_for(250ms);

@@ -229,7 +229,7 @@ public:
     void partition(const std::vector<std::size_t>& side) {
         for (const std::size_t inside : side) {
             for (std::size_t outside = 1; outside <= nodes_.size(); ++outside) {
-                if (std::ranges::find(side, outside) == side.end()) {
+                if (!std::ranges::contains(side, outside)) {
                     cut_link(inside, outside);
                 }
             }

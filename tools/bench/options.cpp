@@ -225,12 +225,12 @@ void add_subcommands(CLI::App& app, command& made) {
 }
 
 bool has_port(const std::string& host) {
-    return std::ranges::count(host, ':') == 1 || host.find("]:") != std::string::npos;
+    return std::ranges::count(host, ':') == 1 || host.contains("]:");
 }
 
 /// Returns "HOST:PORT", with brackets around an IPv6 address.
 std::string with_port(const std::string& host, std::uint16_t port) {
-    const bool is_v6 = host.find(':') != std::string::npos && !host.starts_with('[');
+    const bool is_v6 = host.contains(':') && !host.starts_with('[');
     return fmt::format("{}:{}", is_v6 ? "[" + host + "]" : host, port);
 }
 

@@ -5,7 +5,9 @@
 #
 # PROGRAM is phoenix-peer, or a daemon in examples/. For one that is built elsewhere, see docs/operating/kubernetes.md.
 ARG PROGRAM=phoenix-peer
-FROM debian:12-slim AS build
+# This image is Debian 13 with g++ 16. Debian's CMake is too old.
+FROM gcc:16 AS build
+RUN apt-get update && apt-get install --yes --no-install-recommends pipx && pipx install --global 'cmake>=4.4'
 WORKDIR /src
 COPY scripts/install-dependencies scripts/
 RUN scripts/install-dependencies
@@ -14,6 +16,7 @@ ARG PROGRAM
 RUN if [ $PROGRAM = phoenix-peer ]; then target=$PROGRAM folder=tools/resp; \
     else target=example_$PROGRAM folder=examples; fi \
     && cmake --preset release -DPHOENIX_TESTS=OFF -DPHOENIX_BENCHMARKS=OFF \
+        -DCMAKE_EXE_LINKER_FLAGS=-static-libstdc++ \
     && cmake --build --preset release --target $target phoenix-admin \
     && cd build/release \
     && install -D -s -t /programs $folder/$PROGRAM tools/admin/phoenix-admin
@@ -22,7 +25,7 @@ RUN install -D -m 644 -t /licences cmake/debian/copyright \
         cp /usr/share/doc/lib$library-dev/copyright /licences/copyright.$library || exit; \
     done
 
-FROM debian:12-slim
+FROM debian:13-slim
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends \
         liblz4-1 libsnappy1v5 libssl3 liburing2 libzstd1 zlib1g \

@@ -59,8 +59,7 @@ public:
         std::byte* next = out.add_vector<std::byte>(length_);
         const flatbuffers::Offset<flatbuffers::Vector<std::uint8_t>> enclosed(out.last_offset());
         for (const std::span<const std::byte> whole : frames_) {
-            // Not ranges::copy, which copies single bytes in g++ 12.
-            next = std::copy(whole.begin(), whole.end(), next);
+            next = std::ranges::copy(whole, next).out;
         }
         const auto channels = out.rows<wire::ChannelFrames>(rows_);
         *this = {};

@@ -51,7 +51,7 @@ value::value(Items items, std::size_t deepest) : depth_(static_cast<std::uint8_t
                 "expected at most {} levels of nesting, found one more: store the parts as separate values",
                 depth_max));
     }
-    held_ = std::make_shared<const Items>(std::move(items));
+    held_.emplace<std::shared_ptr<const Items>>(std::make_shared<const Items>(std::move(items)));
 }
 
 // Empty containers count as a level too, as in read().

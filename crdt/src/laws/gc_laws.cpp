@@ -821,9 +821,7 @@ law gc_law(const any_subject& of, const char* name, gc_cluster::change_check che
 }
 
 law members_law(std::optional<std::string> lacking) {
-    return {"gc_members", [lacking](const history&, std::size_t, std::uint64_t) {
-                return lacking;
-            }};
+    return {"gc_members", [lacking](const history&, std::size_t, std::uint64_t) { return lacking; }};
 }
 
 } // namespace

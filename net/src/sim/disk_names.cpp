@@ -36,7 +36,7 @@ public:
 
 private:
     [[nodiscard]] bool holds(const disk_directory* which) const {
-        return which != nullptr && std::ranges::find(met_, which) != met_.end();
+        return which != nullptr && std::ranges::contains(met_, which);
     }
 
     std::vector<const disk_directory*> met_;
@@ -199,7 +199,7 @@ int disk_names::rename(change_number number, std::string_view from, std::string_
     if (moved.directory == nullptr && goal.wants_directory) {
         return -ENOTDIR;
     }
-    if (moved.directory != nullptr && std::ranges::find(goal.way, moved.directory) != goal.way.end()) {
+    if (moved.directory != nullptr && std::ranges::contains(goal.way, moved.directory)) {
         return -EINVAL;
     }
     disk_entry replaced;
@@ -208,8 +208,7 @@ int disk_names::rename(change_number number, std::string_view from, std::string_
         return result;
     }
     if (result == 0) {
-        if (replaced.directory != nullptr &&
-            std::ranges::find(origin.way, replaced.directory) != origin.way.end()) {
+        if (replaced.directory != nullptr && std::ranges::contains(origin.way, replaced.directory)) {
             // The target contains the entry to be moved.
             return -ENOTEMPTY;
         }

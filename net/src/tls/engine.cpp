@@ -56,7 +56,7 @@ long control_channel(BIO* /*channel*/, int command, long /*number*/, void* /*poi
 
 /// Removes the parts that a certificate never has: the zone of an IPv6 address, and the final dot of an absolute name.
 [[nodiscard]] std::string certified_form(const std::string& name) {
-    if (name.find(':') != std::string::npos) {
+    if (name.contains(':')) {
         return name.substr(0, name.find('%'));
     }
     return name.substr(0, name.size() - (name.ends_with('.') ? 1 : 0));
@@ -206,13 +206,12 @@ void tls_engine::set_server(const target& server) {
     X509_VERIFY_PARAM_set_hostflags(checks, host_name_rules);
     std::string name = certified_form(server.name);
     // OpenSSL checks nothing if the name is empty, and accepts any subdomain if the name begins with a dot.
-    const bool is_plain = !name.empty() && name.front() != '.' && name.find('\0') == std::string::npos;
+    const bool is_plain = !name.empty() && name.front() != '.' && !name.contains('\0');
     // An address must not be sent as a name (RFC 6066, section 3).
     const bool is_set =
         is_plain &&
         (X509_VERIFY_PARAM_set1_ip_asc(checks, name.c_str()) == 1 ||
-         (name.find(':') == std::string::npos &&
-          X509_VERIFY_PARAM_set1_host(checks, name.data(), name.size()) == 1 &&
+         (!name.contains(':') && X509_VERIFY_PARAM_set1_host(checks, name.data(), name.size()) == 1 &&
           SSL_ctrl(ssl, SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name, name.data()) == 1));
     ERR_clear_error();
     if (!is_set) {

@@ -49,7 +49,7 @@ template <class T>
                                              T* (*read)(BIO*, T**, pem_password_cb*, void*),
                                              const std::string& label, const std::string& what) {
     // OpenSSL would skip an object in the DER format like a comment.
-    if (text.find('\0') != std::string::npos) {
+    if (text.contains('\0')) {
         throw_error(tls_errc::invalid_credentials,
                     "expected " + what + " in the PEM format, found binary data");
     }

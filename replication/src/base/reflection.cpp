@@ -24,7 +24,7 @@ namespace {
         return true;
     }
     const std::string_view name = text.get();
-    return name.find(")::") != std::string_view::npos || name.find_first_of("$.{&") != std::string_view::npos;
+    return name.contains(")::") || name.find_first_of("$.{&") != std::string_view::npos;
 }
 
 } // namespace

@@ -14,8 +14,7 @@ constexpr std::string_view shape_openers = "<{([";
 constexpr std::string_view shape_closers = ">})]";
 
 [[nodiscard]] bool ends_shape_name(char each) noexcept {
-    return static_cast<unsigned char>(each) <= ' ' ||
-           std::string_view("<>{}()[],:").find(each) != std::string_view::npos;
+    return static_cast<unsigned char>(each) <= ' ' || std::string_view("<>{}()[],:").contains(each);
 }
 
 /// A parsed shape, which points into its text.

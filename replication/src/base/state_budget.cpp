@@ -39,7 +39,7 @@ std::optional<link_id> state_budget::next() const noexcept {
 }
 
 bool state_budget::is_queued(link_id link) const noexcept {
-    return std::ranges::find(queue_, link) != queue_.end();
+    return std::ranges::contains(queue_, link);
 }
 
 void state_budget::dequeue(link_id link) noexcept {

@@ -40,7 +40,7 @@ inline constexpr char literal_mark = '\0';
     std::vector<std::string> arguments;
     for (int index = count - 1; index > 0; --index) {
         std::string& argument = arguments.emplace_back(values[index]);
-        if (argument.ends_with(']') || argument.ends_with('=') || argument.find("=--") != std::string::npos) {
+        if (argument.ends_with(']') || argument.ends_with('=') || argument.contains("=--")) {
             argument += literal_mark;
         }
     }

@@ -45,7 +45,7 @@ constexpr std::size_t config_bytes_max = 64UL * 1024;
     }
     // toml++ truncates long messages, so the closing quote may be missing.
     return std::string(error.substr(0, quote)) +
-           (error.find("' is not representable") != std::string_view::npos ? "out of range" : "...");
+           (error.contains("' is not representable") ? "out of range" : "...");
 }
 
 /// Removes a byte order mark, and replaces all other bytes outside of ASCII.
@@ -63,7 +63,7 @@ constexpr std::size_t config_bytes_max = 64UL * 1024;
         (void)toml::parse(masked_to_ascii(text));
         return toml::parse(text);
     } catch (const toml::parse_error& e) {
-        const bool is_duplicate = e.description().find("cannot redefine") != std::string_view::npos;
+        const bool is_duplicate = e.description().contains("cannot redefine");
         throw std::runtime_error(config_location(path, e.source().begin.line) +
                                  (is_duplicate
                                       ? "expected each key only once; write several values as an array"
@@ -108,7 +108,7 @@ constexpr std::size_t config_bytes_max = 64UL * 1024;
         return {digits.data(), std::to_chars(digits.data(), digits.data() + digits.size(), real->get()).ptr};
     }
     const std::string& text = node.as_string()->get();
-    if (text.find('\0') != std::string::npos) {
+    if (text.contains('\0')) {
         throw std::runtime_error(error_prefix + "expected a string without a null character");
     }
     return text;
@@ -117,7 +117,7 @@ constexpr std::size_t config_bytes_max = 64UL * 1024;
 /// Returns true if `error` says that it found `value`.
 [[nodiscard]] bool reports_value(std::string_view error, const std::string& value) {
     return error.ends_with("found '" + value + "'") || error.ends_with("found " + value) ||
-           error.find("found " + value + ": ") != std::string_view::npos;
+           error.contains("found " + value + ": ");
 }
 
 } // namespace

@@ -29,7 +29,7 @@ struct group_limit {
 };
 
 [[nodiscard]] bool lists_memory(const std::string& names) {
-    return (',' + names + ',').find(",memory,") != std::string::npos;
+    return (',' + names + ',').contains(",memory,");
 }
 
 /// Reads lines such as "4:memory:/a/b" and "0::/a/b". If both exist, the controller belongs to version 1.

@@ -82,9 +82,8 @@ class metrics_server::running {
 public:
     /// Listens at `address`, and updates it with the port that the kernel chose.
     running(node_monitor& monitor, net::endpoint& address)
-        : program_(monitor.loop_), monitor_(monitor), metrics_{[&monitor] {
-              return monitor.node_.admin().metrics().collect();
-          }},
+        : program_(monitor.loop_), monitor_(monitor),
+          metrics_{[&monitor] { return monitor.node_.admin().metrics().collect(); }},
           readiness_{std::bind_front(&node_monitor::obstacle, &monitor)}, loop_(http_loop_options()),
           listener_(loop_, address) {
         address = listener_.local_endpoint();
@@ -157,7 +156,7 @@ private:
 
     [[nodiscard]] net::task<> answer(net::stream& client) {
         std::string request;
-        while (request.find("\n\r\n") == std::string::npos && request.find("\n\n") == std::string::npos) {
+        while (!request.contains("\n\r\n") && !request.contains("\n\n")) {
             const std::span<const std::byte> data = co_await client.read_some();
             if (data.empty() || request.size() + data.size() > request_bytes_max) {
                 co_return;
@@ -287,9 +286,7 @@ private:
     question<families> metrics_;
     /// The answers to these two are obstacles, and are empty if there is none.
     question<std::string> readiness_;
-    question<std::string> liveness_{[] {
-        return std::string();
-    }};
+    question<std::string> liveness_{[] { return std::string(); }};
     /// Shared with the call that is posted to `program_`, which may run after the server is gone.
     const std::shared_ptr<bool> is_alive_ = std::make_shared<bool>(true);
     net::loop loop_;

@@ -368,8 +368,7 @@ void node_flags::validate() const {
              {std::pair("members", "--member"), std::pair("cluster", "--cluster"),
               std::pair("zone", "--zone"),
               std::pair("tuning.delta.buffer_bytes_max", "--delta-buffer-bytes")}) {
-            if (std::string_view(e.what()).find(fmt::format("expected {} to be", field)) !=
-                std::string_view::npos) {
+            if (std::string_view(e.what()).contains(fmt::format("expected {} to be", field))) {
                 throw std::runtime_error(fmt::format("{}: {}", flag, e.what()));
             }
         }

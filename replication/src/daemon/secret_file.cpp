@@ -47,7 +47,7 @@ std::vector<std::string> parse_secrets(std::string_view text) {
                 fmt::format("expected a secret of 16 to 4096 bytes on each line, found {} bytes on line {}",
                             line.size(), number));
         }
-        if (std::ranges::find(found, line) == found.end()) {
+        if (!std::ranges::contains(found, line)) {
             found.emplace_back(line);
         }
     }

@@ -212,7 +212,7 @@ void report_connection(const node_status& status, member_report& member) {
     if (peer == status.peers.end() || peer->is_linked) {
         return;
     }
-    const bool is_refused = is_dialled && target->failure.find("connection refused") != std::string::npos;
+    const bool is_refused = is_dialled && target->failure.contains("connection refused");
     member.has_ended = !peer->is_cut && (is_refused || peer->lag.reason == lag_reason::peer_left);
     // The failure of a handshake says more, such as that the secrets differ.
     const bool has_failure =
@@ -511,51 +511,6 @@ private:
             .members = {{.id = self, .stop_obstacle = is_unread ? std::string() : text}}};
 }
 
-[[nodiscard]] net::task<cluster_health> survey_and_judge(node& asked, net::nanoseconds timeout) {
-    health_survey survey(asked, timeout);
-    const health_query own;
-    const health_reports reports = co_await survey.run(own);
-    co_return judge_or_admit(asked, reports);
-}
-
-[[nodiscard]] net::task<health_reports> survey_open_data(node& asking, std::vector<node_id> peers,
-                                                         net::nanoseconds timeout) {
-    health_survey survey(asking, timeout);
-    co_return co_await survey.list(std::move(peers));
-}
-
-[[nodiscard]] net::task<result<>> claim_and_judge(node& asked, net::nanoseconds timeout) {
-    // The claim is visible before any other node is asked. So of two nodes that ask at once, at least one sees the other.
-    // No id wins a tie, since the loser may have read the winner's report before that had the claim.
-    net::loop& loop = node_access::impl(asked).loop();
-    health_query own{.claim_lifetime = timeout + timeout / 2 + stop_claim_lifetime, .tests_links = true};
-    loop.random_bytes(std::as_writable_bytes(std::span(&own.claim, 1)));
-    own.claim |= 1U;
-    health_survey survey(asked, timeout);
-    const health_reports reports = co_await survey.run(own);
-    const cluster_health health = judge_or_admit(asked, reports);
-    const auto member = std::ranges::find(health.members, health.asked, &cluster_health::member::id);
-    std::string obstacle = member != health.members.end() ? member->stop_obstacle : std::string();
-    if (obstacle.empty() && reports.contains(health.asked)) {
-        // The report of this node has counted on all its peers, but some may be gone, or about to stop.
-        const std::function<bool(node_id)> stays = [&reports](node_id peer) {
-            return reports.contains(peer) && !reports.at(peer).claims_stop;
-        };
-        const net::monotonic_time due = net::later(loop.now(), timeout / 2);
-        const bool is_delivered = co_await until_delivered(&node_access::impl(asked), stays, due);
-        obstacle = is_delivered ? "" : undelivered_obstacle;
-    }
-    if (obstacle.empty()) {
-        co_return result<>();
-    }
-    own.claim_lifetime = net::nanoseconds(0);
-    const net::monotonic_time deadline = net::later(loop.now(), timeout / 2);
-    // If this fails, the claim expires by itself.
-    [[maybe_unused]] const auto withdrawn =
-        co_await send_health_query(asked.rpc().service().get(), health.asked, own, deadline);
-    co_return result<>::rejected(errc::unavailable, obstacle);
-}
-
 } // namespace
 
 std::shared_ptr<void> serve_health(node_impl& core, service_host& services) {
@@ -564,19 +519,51 @@ std::shared_ptr<void> serve_health(node_impl& core, service_host& services) {
 
 } // namespace detail
 
-// These are no coroutines, since g++ 12 warns if the frame of a public one holds a type of an anonymous namespace.
+net::task<cluster_health> check_health(node& asked, net::nanoseconds timeout) {
+    detail::health_survey survey(asked, timeout);
+    const detail::health_query own;
+    const detail::health_reports reports = co_await survey.run(own);
+    co_return detail::judge_or_admit(asked, reports);
+}
 
 net::task<detail::health_reports> detail::list_open_data(node& asking, std::vector<node_id> peers,
                                                          net::nanoseconds timeout) {
-    return survey_open_data(asking, std::move(peers), timeout);
-}
-
-net::task<cluster_health> check_health(node& asked, net::nanoseconds timeout) {
-    return detail::survey_and_judge(asked, timeout);
+    health_survey survey(asking, timeout);
+    co_return co_await survey.list(std::move(peers));
 }
 
 net::task<result<>> request_stop(node& asked, net::nanoseconds timeout) {
-    return detail::claim_and_judge(asked, timeout);
+    // The claim is visible before any other node is asked. So of two nodes that ask at once, at least one sees the other.
+    // No id wins a tie, since the loser may have read the winner's report before that had the claim.
+    net::loop& loop = detail::node_access::impl(asked).loop();
+    detail::health_query own{.claim_lifetime = timeout + timeout / 2 + detail::stop_claim_lifetime,
+                             .tests_links = true};
+    loop.random_bytes(std::as_writable_bytes(std::span(&own.claim, 1)));
+    own.claim |= 1U;
+    detail::health_survey survey(asked, timeout);
+    const detail::health_reports reports = co_await survey.run(own);
+    const cluster_health health = detail::judge_or_admit(asked, reports);
+    const auto member = std::ranges::find(health.members, health.asked, &cluster_health::member::id);
+    std::string obstacle = member != health.members.end() ? member->stop_obstacle : std::string();
+    if (obstacle.empty() && reports.contains(health.asked)) {
+        // The report of this node has counted on all its peers, but some may be gone, or about to stop.
+        const std::function<bool(node_id)> stays = [&reports](node_id peer) {
+            return reports.contains(peer) && !reports.at(peer).claims_stop;
+        };
+        const net::monotonic_time due = net::later(loop.now(), timeout / 2);
+        const bool is_delivered =
+            co_await detail::until_delivered(&detail::node_access::impl(asked), stays, due);
+        obstacle = is_delivered ? "" : detail::undelivered_obstacle;
+    }
+    if (obstacle.empty()) {
+        co_return result<>();
+    }
+    own.claim_lifetime = net::nanoseconds(0);
+    const net::monotonic_time deadline = net::later(loop.now(), timeout / 2);
+    // If this fails, the claim expires by itself.
+    [[maybe_unused]] const auto withdrawn =
+        co_await detail::send_health_query(asked.rpc().service().get(), health.asked, own, deadline);
+    co_return result<>::rejected(errc::unavailable, obstacle);
 }
 
 result<> stop_result(node& stopped) {

@@ -134,9 +134,9 @@ net::endpoint listen_addresses::parse(std::string_view address) {
     expect(links.compression <= link_compression::none ||
                codec::is_supported(forced_method(links.compression)),
            "links.compression", "a method whose library was found when Phoenix was built");
-    expect(members.empty() || std::ranges::find(members, id) != members.end(), "members",
+    expect(members.empty() || std::ranges::contains(members, id), "members",
            "empty, or to contain this node's id");
-    expect(std::ranges::find(members, node_id()) == members.end(), "members", "ids above 0");
+    expect(!std::ranges::contains(members, node_id()), "members", "ids above 0");
     // After a start without data, such a node would take itself for the whole cluster, and finalize alone.
     expect(!finalizes_upgrades || !peers.empty() || !members.empty(), "finalizes_upgrades",
            "false, unless `peers` or `members` names the nodes of the cluster");

@@ -83,9 +83,7 @@ namespace {
       clocks_(options.tuning.delta.frames, owner.now(),
               {std::bind_front(wall_us, std::ref(owner)),
                std::bind_front(&peer_directory::named_nodes, &peers_),
-               [this] {
-                   return shard_.census().is_short();
-               }}),
+               [this] { return shard_.census().is_short(); }}),
       stamp_(owner, options),
       log_(options.directory.empty()
                ? nullptr

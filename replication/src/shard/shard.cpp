@@ -48,9 +48,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
     closer().set_may_miss_members([this] { return may_miss_members(); });
     delta_.set_corruption_check(
         {[this](const stored_object& object) { return repair_.prepare_check(object.index()); },
-         [this](const stored_object& object) {
-             return repair_.is_corrupt(object.index());
-         }});
+         [this](const stored_object& object) { return repair_.is_corrupt(object.index()); }});
     if (given.log != nullptr) {
         disk_.emplace(*given.log, options.id, objects_, delta_, members_, [this] { work_.set(); });
         durable_.set_own(&disk_->durable());

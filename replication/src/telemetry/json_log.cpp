@@ -46,7 +46,7 @@ public:
         std::vector<std::string_view> names;
         for (const std::span<const net::log_field> all : {own, common}) {
             for (const net::log_field& each : all) {
-                if (std::ranges::find(names, each.name) == names.end()) {
+                if (!std::ranges::contains(names, each.name)) {
                     names.push_back(each.name);
                     add_field(each);
                 }

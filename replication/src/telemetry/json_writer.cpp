@@ -19,7 +19,7 @@ namespace {
 
 /// Takes a result of crdt::real_text(). Looks at the text, which no floating-point mode can change.
 [[nodiscard]] std::string json_real(const std::string& text) {
-    return text.find('n') == std::string::npos ? text : '"' + text + '"';
+    return !text.contains('n') ? text : '"' + text + '"';
 }
 
 /// Joins each key with its value. Returns false if the items are pairs instead of the members of an object.

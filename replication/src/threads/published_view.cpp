@@ -11,7 +11,7 @@ constexpr std::chrono::seconds spare_idle_max(1);
 constexpr std::size_t spare_lag_max = 16'384;
 
 [[nodiscard]] bool is_pinned(const view_copy* copy, published_view::pins announced) noexcept {
-    return std::ranges::find(announced, copy) != announced.end();
+    return std::ranges::contains(announced, copy);
 }
 
 } // namespace

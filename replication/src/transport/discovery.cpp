@@ -224,10 +224,10 @@ void discovery::warn_of_too_many(const entry& which) {
 
 void discovery::update(net::scope& dialers, entry& which, const std::vector<net::endpoint>& found) {
     for (dialer& each : which.dialers) {
-        each.set_dropped(std::ranges::find(found, each.address()) == found.end());
+        each.set_dropped(!std::ranges::contains(found, each.address()));
     }
     for (const net::endpoint& each : found) {
-        if (std::ranges::find(which.dialers, each, &dialer::address) != which.dialers.end()) {
+        if (std::ranges::contains(which.dialers, each, &dialer::address)) {
             continue;
         }
         if (which.dialers.size() >= addresses_max) {

@@ -331,7 +331,7 @@ void handshake::check_certificate(const codec::hello& theirs) const {
     // The cluster in the hello is compared with this node's afterwards.
     const std::string claimed = certified_name(theirs.cluster, node_id(theirs.node));
     const std::vector<std::string>& found = at_.channel->peer_names;
-    if (std::ranges::find(found, claimed) == found.end()) {
+    if (!std::ranges::contains(found, claimed)) {
         throw handshake_refused(
             close_reason::wrong_certificate,
             fmt::format("expected the URI {} among the certificate's alternative names, found {}", claimed,

@@ -73,7 +73,7 @@ std::unique_ptr<net::tls_context> link_credentials::make_context(const net::tls_
     options.handshake_timeout = std::chrono::hours(1);
     auto made = std::make_unique<net::tls_context>(single, options);
     const net::tls_certificate own = made->certificate();
-    if (std::ranges::find(own.uris, own_name_) == own.uris.end()) {
+    if (!std::ranges::contains(own.uris, own_name_)) {
         net::throw_error(net::tls_errc::invalid_credentials,
                          fmt::format("expected the URI {} among the alternative names of \"{}\", found {}",
                                      own_name_, own.subject, describe_uris(own.uris)));

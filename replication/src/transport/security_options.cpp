@@ -40,7 +40,7 @@ std::string certified_name(std::string_view cluster, node_id node) {
         "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~";
     std::string name = "phoenix://";
     for (const char each : cluster) {
-        if (unreserved.find(each) != std::string_view::npos) {
+        if (unreserved.contains(each)) {
             name += each;
         } else {
             name += fmt::format("%{:02X}", static_cast<unsigned char>(each));

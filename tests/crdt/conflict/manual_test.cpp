@@ -57,7 +57,7 @@ BOOST_AUTO_TEST_CASE(a_conflict_that_is_raised_again_updates_its_entry) {
     // A decision about the old siblings does not apply to the new ones.
     const auto stale = waiting.resolve(first, "ab", "ann");
     BOOST_TEST(!stale.is_resolved());
-    BOOST_TEST(stale.why().find("inspect the conflict again") != std::string::npos);
+    BOOST_TEST(stale.why().contains("inspect the conflict again"));
     BOOST_TEST(waiting.unresolved_count() == 1U);
     BOOST_TEST((waiting.resolve(second, "abc", "ann").result().supersedes == three.dots()));
     BOOST_TEST(!waiting.resolve(second, "abc", "ann").is_resolved());
@@ -69,12 +69,11 @@ BOOST_AUTO_TEST_CASE(a_full_queue_refuses_new_conflicts_and_keeps_the_old_ones) 
     (void)waiting.raise(about("a", two));
     (void)waiting.raise(about("b", two));
     BOOST_CHECK_EXCEPTION((void)waiting.raise(about("c", two)), std::system_error, [](const auto& e) {
-        return e.code() == errc::limit_exceeded &&
-               std::string(e.what()).find("at most 2 conflicts") != std::string::npos;
+        return e.code() == errc::limit_exceeded && std::string(e.what()).contains("at most 2 conflicts");
     });
     const auto said = resolve(about("c", two), manual(waiting));
     BOOST_TEST(!said.is_resolved());
-    BOOST_TEST(said.why().find("at most 2 conflicts") != std::string::npos);
+    BOOST_TEST(said.why().contains("at most 2 conflicts"));
     BOOST_TEST(waiting.unresolved_count() == 2U);
     BOOST_TEST(waiting.raise(about("a", three)).revision == 2U);
     BOOST_TEST(waiting.withdraw("b"));
@@ -97,10 +96,10 @@ BOOST_AUTO_TEST_CASE(entries_are_listed_in_order_of_arrival) {
 
 BOOST_AUTO_TEST_CASE(errors_name_the_invalid_option) {
     for (const std::size_t wrong : {std::size_t(0), std::size_t(1'000'001)}) {
-        BOOST_CHECK_EXCEPTION(
-            manual_queue<std::string>({.capacity = wrong}), std::system_error, [](const auto& e) {
-                return std::string(e.what()).find("expected capacity of 1 to 1000000") != std::string::npos;
-            });
+        BOOST_CHECK_EXCEPTION(manual_queue<std::string>({.capacity = wrong}), std::system_error,
+                              [](const auto& e) {
+                                  return std::string(e.what()).contains("expected capacity of 1 to 1000000");
+                              });
     }
 }
 

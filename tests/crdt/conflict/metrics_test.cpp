@@ -255,8 +255,7 @@ BOOST_AUTO_TEST_CASE(claims_below_one_are_refused) {
     BOOST_TEST(!decided(claimed({{{{"web", most}}}, {{{"batch", 1}}}}), resource_allocation()).is_resolved());
     BOOST_TEST(!decided(claimed({{{{"web", most}}}, {{{"web", 1}}}}), resource_allocation()).is_resolved());
     BOOST_CHECK_EXCEPTION((void)resource_allocation({.available = -1}), std::system_error, [](const auto& e) {
-        return has_code(e, errc::negative_amount) &&
-               std::string(e.what()).find("available") != std::string::npos;
+        return has_code(e, errc::negative_amount) && std::string(e.what()).contains("available");
     });
 }
 
@@ -305,7 +304,7 @@ BOOST_AUTO_TEST_CASE(claims_survive_a_round_trip) {
     auto twice = encode(all);
     twice[6] = twice[3];
     BOOST_CHECK_EXCEPTION((void)decode<claims>(twice), decode_error, [](const auto& e) {
-        return std::string(e.what()).find("names in ascending order") != std::string::npos;
+        return std::string(e.what()).contains("names in ascending order");
     });
 }
 

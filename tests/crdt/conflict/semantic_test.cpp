@@ -146,7 +146,7 @@ BOOST_AUTO_TEST_CASE(lists_that_differ_too_much_stay_unresolved) {
     BOOST_TEST(!decided(about, list_merge({.edits_max = 2})).is_resolved());
     BOOST_TEST((value_by(list_merge({.edits_max = 3}), about) == list("axyzb")));
     const auto refused = [](const std::system_error& e) {
-        return std::string(e.what()).find("edits_max of 1 to 10000") != std::string::npos;
+        return std::string(e.what()).contains("edits_max of 1 to 10000");
     };
     BOOST_CHECK_EXCEPTION((void)list_merge({.edits_max = 0}), std::system_error, refused);
     BOOST_CHECK_EXCEPTION((void)list_merge({.edits_max = 10'001}), std::system_error, refused);
@@ -240,24 +240,22 @@ BOOST_AUTO_TEST_CASE(a_strategy_for_a_nested_map_key_receives_the_context_of_tha
 }
 
 BOOST_AUTO_TEST_CASE(an_unresolved_key_leaves_the_map_unresolved) {
-    const strategy<value> never{"never", [](const context<value>&) {
-                                    return outcome<value>::unresolved("ask");
-                                }};
+    const strategy<value> never{"never",
+                                [](const context<value>&) { return outcome<value>::unresolved("ask"); }};
     const auto about = conflict_of("map", {value(value::map{{"k", 1}}), value(value::map{{"k", 2}})});
     const auto said = decided(about, map_merge({.by_key = {{"k", never}}}));
     BOOST_TEST(!said.is_resolved());
     BOOST_TEST(said.why() == R"(key "k": ask)");
-    BOOST_CHECK_EXCEPTION((void)map_merge({.by_key = {{"k", {"none", nullptr}}}}), std::system_error,
-                          [](const std::system_error& e) {
-                              return std::string(e.what()).find(R"(by_key["k"])") != std::string::npos;
-                          });
+    BOOST_CHECK_EXCEPTION(
+        (void)map_merge({.by_key = {{"k", {"none", nullptr}}}}), std::system_error,
+        [](const std::system_error& e) { return std::string(e.what()).contains(R"(by_key["k"])"); });
 }
 
 BOOST_AUTO_TEST_CASE(a_manual_decision_cannot_be_requested_for_a_single_map_key) {
     manual_queue<value> waiting;
     const auto about = conflict_of("map", {value(value::map{{"k", 1}}), value(value::map{{"k", 2}})});
     const auto said = decided(about, map_merge({.by_key = {{"k", manual(waiting)}}}));
-    BOOST_TEST(said.why().find("use `manual` for the object") != std::string::npos);
+    BOOST_TEST(said.why().contains("use `manual` for the object"));
     BOOST_TEST(waiting.unresolved_count() == 0U);
 }
 

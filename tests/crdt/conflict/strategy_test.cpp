@@ -39,7 +39,7 @@ BOOST_AUTO_TEST_CASE(siblings_are_sorted_and_unique_by_dot) {
     doubled[1] = std::byte(4);
     doubled.insert(doubled.end(), last.begin(), last.end());
     BOOST_CHECK_EXCEPTION((void)decode<sibling_set<int>>(doubled), decode_error, [](const auto& e) {
-        return std::string(e.what()).find("siblings in ascending order of their dots") != std::string::npos;
+        return std::string(e.what()).contains("siblings in ascending order of their dots");
     });
 }
 
@@ -132,15 +132,12 @@ BOOST_AUTO_TEST_CASE(a_custom_strategy_sees_the_whole_context) {
 
 BOOST_AUTO_TEST_CASE(a_strategy_that_throws_leaves_the_conflict_unresolved) {
     const text_context about{.siblings = {written<std::string>(alice, 1, "a")}};
-    const strategy<std::string> fails{"fails", [](const text_context&) -> outcome<std::string> {
-                                          throw std::runtime_error("no idea");
-                                      }};
+    const strategy<std::string> fails{
+        "fails", [](const text_context&) -> outcome<std::string> { throw std::runtime_error("no idea"); }};
     const auto found = resolve(about, fails);
     BOOST_TEST(!found.is_resolved());
     BOOST_TEST(found.why() == "fails failed: no idea");
-    const strategy<std::string> odd{"odd", [](const text_context&) -> outcome<std::string> {
-                                        throw 7;
-                                    }};
+    const strategy<std::string> odd{"odd", [](const text_context&) -> outcome<std::string> { throw 7; }};
     BOOST_TEST(resolve(about, odd).why() == "odd failed: it threw something other than a std::exception");
     const strategy<std::string> nothing{"nothing", nullptr};
     BOOST_TEST(!resolve(about, nothing).is_resolved());
@@ -188,9 +185,7 @@ BOOST_AUTO_TEST_CASE(a_registry_finds_strategies_by_data_type_and_by_name) {
     BOOST_TEST(rules.resolve(about).result().decided_by == "last_writer");
     rules.use("never heard of", "first_writer");
     BOOST_TEST((rules.resolve(about).result().value == value(7)));
-    rules.add({"highest", [](const context<value>&) {
-                   return outcome<value>::resolved(99, "by decree");
-               }});
+    rules.add({"highest", [](const context<value>&) { return outcome<value>::resolved(99, "by decree"); }});
     rules.use("counter", "highest");
     about.data_type = "counter";
     BOOST_TEST((rules.resolve(about).result().value == value(99)));

@@ -49,7 +49,7 @@ void refused(const std::vector<int>& raw, const std::string& expected) {
     }
     BOOST_CHECK_EXCEPTION((void)decode<value>(bytes), decode_error, [&](const decode_error& e) {
         BOOST_TEST_MESSAGE(e.what());
-        return std::string(e.what()).find(expected) != std::string::npos;
+        return std::string(e.what()).contains(expected);
     });
 }
 

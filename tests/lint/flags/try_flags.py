@@ -17,7 +17,7 @@ HERE = Path(__file__).resolve().parent
 sys.path.append(str(HERE.parent))
 import tree
 
-PARENT = f"""cmake_minimum_required(VERSION 3.25)
+PARENT = f"""cmake_minimum_required(VERSION 4.4)
 project(parent LANGUAGES CXX)
 add_compile_options($<$<COMPILE_LANGUAGE:CXX>:-fsanitize=thread> -flto)
 add_compile_definitions(_GLIBCXX_DEBUG)
@@ -41,7 +41,7 @@ class Flags(unittest.TestCase):
         cls.addClassCleanup(folder.cleanup)
         cls.work = Path(folder.name)
         cls.cmake, cls.compiler = sys.argv[1:]
-        cls.common = ["-std=c++20", f"-I{tree.root() / 'common/include'}"]
+        cls.common = ["-std=c++23", f"-I{tree.root() / 'common/include'}"]
 
     def library(self, *flags):
         """Returns the facts of libraries with these flags."""
@@ -58,7 +58,7 @@ class Flags(unittest.TestCase):
                    "-o", os.devnull, input=SERVICE).replace("\\'", "'")
 
     def test_another_compiler_is_refused_but_may_parse(self):
-        other = shutil.which("g++" if "clang" in Path(self.compiler).name else "clang++-19")
+        other = shutil.which("g++" if "clang" in Path(self.compiler).name else "clang++-22")
         if not other:
             self.skipTest("only one compiler is installed")
         facts = self.library()
@@ -113,7 +113,7 @@ class Flags(unittest.TestCase):
 
     def test_fast_math_changes_no_bytes_and_no_order(self):
         program = self.work / "fast_math"
-        self.assertEqual(run(self.compiler, "-std=c++20", "-O2", "-ffast-math", *tree.include_flags(),
+        self.assertEqual(run(self.compiler, "-std=c++23", "-O2", "-ffast-math", *tree.include_flags(),
                              HERE / "fast_math.cpp", "-o", program), "")
         self.assertEqual(run(program), "")
 

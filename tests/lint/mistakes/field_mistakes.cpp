@@ -129,7 +129,7 @@ void wrong_calls(field<counter>& hits, field<std::string>& name, field<int>& lim
     (void)limit.update([next = 0](int& number) mutable { number = ++next; });
     // says: update() may call its function more than once: remove `mutable`
     (void)hits.update([next = 0](auto count) mutable { count.increment(++next); });
-    // says: destroys a temporary struct or lambda twice
+    // This is no mistake: a temporary lambda may own its captures.
     (void)name.update([prefix](std::string& text) { text = prefix; });
     // says: a task is not its result: write co_await before the call
     const phoenix::replication::result<phoenix::replication::raft::operation_id> result = name.set("ann");

@@ -19,10 +19,10 @@ MEMORY_MAX = 4 << 30  # an error can send a compiler into an endless search
 # The files, and the lines of output that one of their mistakes may cause. Clang prints three lines for each step of a
 # backtrace, and g++ one. Other versions word their notes differently, so only their errors are checked.
 LINES_MAX = {
-    "mistakes.cpp": {"g++ 12": 10, "clang 19": 15},
-    "node_mistakes.cpp": {"g++ 12": 24, "clang 19": 37},
-    "field_mistakes.cpp": {"g++ 12": 24, "clang 19": 45},
-    "char_order_differs_on_arm.cpp": {"g++ 12": 18, "clang 19": 53},
+    "mistakes.cpp": {"g++ 16": 10, "clang 22": 15},
+    "node_mistakes.cpp": {"g++ 16": 24, "clang 22": 37},
+    "field_mistakes.cpp": {"g++ 16": 24, "clang 22": 45},
+    "char_order_differs_on_arm.cpp": {"g++ 16": 18, "clang 22": 53},
 }
 
 
@@ -32,7 +32,7 @@ def find_errors(lines):
     for index, line in enumerate(lines):
         if found := re.match(r"\S+ (?:fatal )?error: (.*)", line):
             text = found[1]
-            # Newer versions of g++ report a failed consteval call in two lines; the second has the advice.
+            # g++ reports a failed consteval call in two lines; the second has the advice.
             if errors and errors[-1][1].startswith("call to consteval function"):
                 errors.pop()
             if not (may_be_consequence and text.startswith("no matching ")):
@@ -47,7 +47,7 @@ def check(name):
     version = subprocess.check_output([compiler, "-dumpversion"], text=True).strip().split(".")[0]
     lines_max = LINES_MAX[name].get(f"{family} {version}", math.inf)
     source = Path(__file__).parent / name
-    output = subprocess.run([compiler, "-std=c++20", "-fsyntax-only", *tree.include_flags(),
+    output = subprocess.run([compiler, "-std=c++23", "-fsyntax-only", *tree.include_flags(),
                              *(["-ferror-limit=0"] if family == "clang" else []), str(source)],
                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
     # The chains of includes depend on the order of the headers, not on the mistake.

@@ -1,5 +1,5 @@
 # A user's project, which finds an installed Phoenix and includes every installed header.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(phoenix_user LANGUAGES C CXX)
 find_package(phoenix 1.0 REQUIRED COMPONENTS net tls codec crdt sim_runner bench)
 add_executable(user "${USER_FOLDER}/user.cpp" "${USER_FOLDER}/boost_user.cpp")

@@ -11,7 +11,7 @@
 Nothing is optimized, to save time. CXX chooses the compiler, except for `debian`. With --conda FOLDER before the other
 arguments, the compiler, the tools and the libraries come from that environment of conda-forge. Create it with:
 
-  micromamba create -p FOLDER -c conda-forge cxx-compiler cmake ninja meson pkg-config asio fmt flatbuffers \\
+  micromamba create -p FOLDER -c conda-forge gxx=16 cmake ninja meson pkg-config asio fmt flatbuffers \\
       libboost-devel xxhash openssl zlib lz4-c snappy zstd liburing cli11 tomlplusplus
 """
 
@@ -30,13 +30,14 @@ sys.path.insert(0, str(ROOT / "tests/tools/deploy"))
 
 from machine import make_root  # noqa: E402
 
-CMAKE_PROJECT = """cmake_minimum_required(VERSION 3.25)
+CMAKE_PROJECT = """cmake_minimum_required(VERSION 4.4)
 project(hits LANGUAGES CXX)
 {}
 add_executable(hits hits.cpp)
 target_link_libraries(hits PRIVATE phoenix::replication)
 """
-MESON_PROJECT = """project('hits', 'cpp', default_options: ['cpp_std=c++20'])
+MESON_PROJECT = """project('hits', 'cpp')
+add_project_arguments('-std=c++23', language: 'cpp')
 executable('hits', 'hits.cpp', dependencies: dependency('phoenix_replication', fallback: 'phoenix'))
 """
 COUNT_TO_TWO = """ip link set lo up
@@ -69,7 +70,7 @@ def try_pkg_config(work, libraries):
     if macros := re.findall(r"(?<!\S)-D(?!BOOST_)\S+", flags):
         sys.exit(f"expected the pkg-config files to pass on no macro, found {macros}")
     # With --as-needed, the program names only some of the shared libraries, and these must find the others.
-    run(os.environ.get("CXX", "c++"), "-std=c++20", work / "hits.cpp", "-o", work / "hits",
+    run(os.environ.get("CXX", "c++"), "-std=c++23", work / "hits.cpp", "-o", work / "hits",
         f"-Wl,--as-needed,-rpath,{libraries}", *flags.split(), *os.environ.get("LDFLAGS", "").split())
     run_isolated(COUNT_TO_TWO.format(work / "hits"))
 
@@ -131,7 +132,7 @@ def try_debian(work, build):
     shutil.copy(work / "hits.cpp", root / "srv")
     (root / "srv/CMakeLists.txt").write_text(CMAKE_PROJECT.format("find_package(phoenix REQUIRED)"))
     run("chroot", root, "env", "-u", "CXX", "bash", "-ec", "cd /srv; cmake -B build; cmake --build build; "
-        "g++ -std=c++20 hits.cpp -o hits $(pkg-config --cflags --libs phoenix_replication)")
+        "g++ -std=c++23 hits.cpp -o hits $(pkg-config --cflags --libs phoenix_replication)")
     for program in ("/srv/build/hits", "/srv/hits"):
         run_isolated(COUNT_TO_TWO.format(program), "chroot", root)
 

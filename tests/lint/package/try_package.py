@@ -113,9 +113,9 @@ void add_named(type_registry& types) {
     search = os.pathsep.join(filter(None, [str(folder), os.environ.get("PKG_CONFIG_PATH")]))
     flags = subprocess.run(["pkg-config", "--cflags", "--libs", "phoenix_replication"], check=True, text=True,
                            stdout=subprocess.PIPE, env={**os.environ, "PKG_CONFIG_PATH": search}).stdout
-    run(options.compiler, "-std=c++20", Path(__file__).parents[3] / "examples/embed/hits.cpp", named,
+    run(options.compiler, "-std=c++23", Path(__file__).parents[3] / "examples/embed/hits.cpp", named,
         "-o", program, *shlex.split(flags))
-    refused = subprocess.run([options.compiler, "-std=c++20", "-D_GLIBCXX_DEBUG", "-xc++", "-c", "-", "-o", os.devnull,
+    refused = subprocess.run([options.compiler, "-std=c++23", "-D_GLIBCXX_DEBUG", "-xc++", "-c", "-", "-o", os.devnull,
                               *shlex.split(flags)], input="#include <phoenix/config.hpp>", capture_output=True, text=True)
     if refused.returncode == 0 or "but this file with" not in refused.stderr:
         sys.exit(f"{refused.stderr}\nexpected the installed headers to refuse -D_GLIBCXX_DEBUG")

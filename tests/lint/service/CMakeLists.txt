@@ -1,5 +1,5 @@
 # A service with its own Asio, which hosts a node of an installed Phoenix. try_service.py builds and runs it.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(service LANGUAGES CXX)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 

@@ -77,7 +77,7 @@ task<> dial_no_socket(endpoint where) {
     } catch (const std::system_error& e) {
         words = e.what();
     }
-    BOOST_TEST(words.find("whose server must be started first") != std::string::npos, words);
+    BOOST_TEST(words.contains("whose server must be started first"), words);
 }
 
 task<> keep_code(endpoint where, std::error_code& code) {

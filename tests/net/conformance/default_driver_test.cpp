@@ -38,7 +38,7 @@ loop_options logging_into(std::vector<line>& lines, driver_kind kind) {
 }
 
 bool holds(const std::string& text, std::string_view part) {
-    return text.find(part) != std::string::npos;
+    return text.contains(part);
 }
 
 /// Makes io_uring fail with `error`. Checks that a loop then falls back to Asio, and logs a warning that contains

@@ -311,7 +311,7 @@ void expect_refusal(loop& here, int descriptor, std::string_view expected) {
     } catch (const std::system_error& error) {
         found = error.what();
     }
-    BOOST_TEST(found.find(expected) != std::string::npos, found);
+    BOOST_TEST(found.contains(expected), found);
 }
 
 } // namespace

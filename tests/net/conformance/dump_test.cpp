@@ -146,7 +146,7 @@ task<> name_awaitables(loop& here) {
     for (const std::string name : {"awaiting listener::accept_awaiter", "awaiting stream::read_some_awaiter",
                                    "awaiting channel<int>::receiver", "awaiting semaphore::awaiter",
                                    "awaiting sleep_awaiter", "foreign_work"}) {
-        BOOST_TEST(dump.find(name + "\n") != std::string::npos, name << " is missing in\n" << dump);
+        BOOST_TEST(dump.contains(name + "\n"), name << " is missing in\n" << dump);
     }
     parked.resume();
     co_await children.close();
@@ -233,8 +233,7 @@ void expect_from_gdb(const std::string& target, const std::string& expected) {
     const auto script = std::filesystem::path(__FILE__).parent_path() / "../../../net/phoenix-gdb.py";
     const std::string output = output_of("gdb -batch -nx --readnever -x '" + script.string() +
                                          "' -ex 'echo <' -ex phoenix-tasks -ex 'echo >' " + target);
-    expect(output.find("<" + expected + ">") != std::string::npos,
-           "expected\n" + expected + "from gdb, but found\n" + output);
+    expect(output.contains("<" + expected + ">"), "expected\n" + expected + "from gdb, but found\n" + output);
 }
 
 /// Has gdb examine this process while `hung` waits for events and this task is running.

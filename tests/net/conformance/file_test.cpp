@@ -192,8 +192,8 @@ task<> open_in_each_way(const folder& scratch) {
     const std::error_code missing = co_await code_of(open_and_drop(path, file_options()));
     check_errno(missing, ENOENT);
     const std::string words = co_await words_of(open_and_drop(path, file_options()));
-    BOOST_TEST(words.find("open " + path) != std::string::npos, words);
-    BOOST_TEST(words.find("server") == std::string::npos, words);
+    BOOST_TEST(words.contains("open " + path), words);
+    BOOST_TEST(!words.contains("server"), words);
     co_await make(path, "12345");
     const std::error_code there = co_await code_of(open_and_drop(path, writable(file_creation::must_be_new)));
     check_errno(there, EEXIST);
@@ -220,15 +220,15 @@ task<> refuse_options(const folder& scratch) {
     file_options options;
     options.creation = file_creation::if_missing;
     const std::string creation = co_await words_of(open_and_drop(scratch / "a", options));
-    BOOST_TEST(creation.find("file_options.creation") != std::string::npos, creation);
+    BOOST_TEST(creation.contains("file_options.creation"), creation);
     options.creation = file_creation::never;
     options.truncate = true;
     const std::string truncate = co_await words_of(open_and_drop(scratch / "a", options));
-    BOOST_TEST(truncate.find("file_options.truncate") != std::string::npos, truncate);
+    BOOST_TEST(truncate.contains("file_options.truncate"), truncate);
     options = writable();
     options.permissions = 01000;
     const std::string permissions = co_await words_of(open_and_drop(scratch / "a", options));
-    BOOST_TEST(permissions.find("file_options.permissions is 01000") != std::string::npos, permissions);
+    BOOST_TEST(permissions.contains("file_options.permissions is 01000"), permissions);
     const std::error_code empty = co_await code_of(open_and_drop("", writable()));
     check_errno(empty, EINVAL);
     const std::error_code zero =
@@ -318,7 +318,7 @@ task<> change_names(const folder& scratch) {
     const std::error_code not_there = co_await code_of(list_and_drop(scratch / "nowhere"));
     check_errno(not_there, ENOENT);
     const std::string words = co_await words_of(list_and_drop(scratch / "nowhere"));
-    BOOST_TEST(words.find(scratch / "nowhere") != std::string::npos, words);
+    BOOST_TEST(words.contains(scratch / "nowhere"), words);
 }
 
 task<> list_many(const folder& scratch) {
@@ -384,7 +384,7 @@ task<> sync_what_cannot() {
     const std::error_code written = co_await code_of(put(device, 0, "x"));
     check_errno(written, EINVAL);
     const std::string words = co_await words_of(put(device, 0, "x"));
-    BOOST_TEST(words.find("an earlier synchronization failed") != std::string::npos, words);
+    BOOST_TEST(words.contains("an earlier synchronization failed"), words);
     const std::error_code cut = co_await code_of(device.resize(0));
     check_errno(cut, EINVAL);
     const std::string read = co_await get(device, 0, 1);
@@ -397,8 +397,8 @@ task<> fill_a_device() {
     check_errno(code, ENOSPC);
     // Unlike a failed synchronization, a failed write does not make the file refuse further writes.
     const std::string words = co_await words_of(put(full, 0, "x"));
-    BOOST_TEST(words.find("write 1 bytes at 0 of /dev/full") != std::string::npos, words);
-    BOOST_TEST(words.find("earlier") == std::string::npos, words);
+    BOOST_TEST(words.contains("write 1 bytes at 0 of /dev/full"), words);
+    BOOST_TEST(!words.contains("earlier"), words);
 }
 
 task<> open_and_measure(std::string path) {
@@ -411,7 +411,7 @@ task<> measure_a_pipe() {
     BOOST_TEST_REQUIRE(::pipe(ends.data()) == 0);
     const std::string path = "/proc/self/fd/" + std::to_string(ends[0]);
     const std::string words = co_await words_of(open_and_measure(path));
-    BOOST_TEST(words.find("expected a regular file") != std::string::npos, words);
+    BOOST_TEST(words.contains("expected a regular file"), words);
     std::ranges::for_each(ends, ::close);
 }
 

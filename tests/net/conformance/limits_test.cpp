@@ -389,7 +389,7 @@ CONFORMANCE_CASE(creating_a_loop_fails_if_no_descriptor_is_free, needs_kernel) {
                    }
                    // A loop hosted in Asio needs an asio::io_context, whose constructor fails before the
                    // loop is created. Asio's error does not mention RLIMIT_NOFILE.
-                   expect(!row.drives_itself || message.find("RLIMIT_NOFILE") != std::string::npos,
+                   expect(!row.drives_itself || message.contains("RLIMIT_NOFILE"),
                           "expected a message that names RLIMIT_NOFILE, found " + message);
                }) == "");
 }

@@ -127,12 +127,12 @@ task<> listen_at_both_wildcards() {
         const listener both(here, endpoint::any_v6(0));
         port = both.local_endpoint().port();
         const std::string refusal = message_of_listening(endpoint::any_v4(port));
-        BOOST_TEST(refusal.find("[::] takes IPv4 connections too") != std::string::npos, refusal);
+        BOOST_TEST(refusal.contains("[::] takes IPv4 connections too"), refusal);
     }
     co_await turns(3);
     const listener v4(here, endpoint::any_v4(port));
     const std::string refusal = message_of_listening(endpoint::any_v6(port));
-    BOOST_TEST(refusal.find("for IPv6 and IPv4") != std::string::npos, refusal);
+    BOOST_TEST(refusal.contains("for IPv6 and IPv4"), refusal);
 }
 
 task<> listen_for_each_family() {

@@ -33,9 +33,8 @@ std::size_t open_descriptors() {
 
 std::size_t open_descriptors(const std::string& text) {
     std::size_t count = 0;
-    for_each_descriptor([&](const std::string&, const std::string& link) {
-        count += link.find(text) != std::string::npos ? 1 : 0;
-    });
+    for_each_descriptor(
+        [&](const std::string&, const std::string& link) { count += link.contains(text) ? 1 : 0; });
     return count;
 }
 

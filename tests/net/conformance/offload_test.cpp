@@ -64,7 +64,7 @@ task<> offload_each_kind(bool has_threads) {
     check_code(code, std::errc::io_error);
 }
 
-/// Uses the two forms that are safe with g++ 12: a named lambda that is copied, and one that is moved.
+/// Uses two forms: a named lambda that is copied, and one that is moved.
 task<> offload_named_lambdas() {
     std::vector<std::thread::id> destroyed_on;
     const auto record = [&destroyed_on](void*) {

@@ -307,7 +307,7 @@ task<> download_with(std::string command, fate end) {
     const std::string output(std::istreambuf_iterator<char>(file), {});
     BOOST_TEST_CONTEXT(command << " with fate " << static_cast<int>(end) << " printed: " << output) {
         BOOST_TEST(has_succeeded == (end == fate::finishes));
-        BOOST_TEST(output.find("first row") != std::string::npos);
+        BOOST_TEST(output.contains("first row"));
     }
 }
 

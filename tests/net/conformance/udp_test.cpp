@@ -145,7 +145,7 @@ task<> close_and_bind_again() {
     loop& here = co_await this_loop();
     udp_socket socket(here, endpoint::loopback_v4(0));
     const endpoint own = socket.local_endpoint();
-    BOOST_TEST(error_of([&] { udp_socket(here, own); }).find("address in use") != std::string::npos);
+    BOOST_TEST(error_of([&] { udp_socket(here, own); }).contains("address in use"));
     const auto both = co_await when_all(code_of(receive_once(socket)), close_later(socket));
     check_code(std::get<0>(both), errc::closed);
     const std::error_code late = co_await code_of(socket.send("late", own));
@@ -262,7 +262,7 @@ void bind_to_groups(const driver_row& row) {
     world->run(bind_to_a_group(link_local, scoped, "lan"));
     world->run(bind_to_a_group(endpoint::any_v6(7000), scoped, ""));
     const std::string error = error_of([&] { udp_socket(world->here(), link_local); });
-    expect(error.find("needs its interface") != std::string::npos, "expected a refusal, found " + error);
+    expect(error.contains("needs its interface"), "expected a refusal, found " + error);
 }
 
 /// The stranger has more than a batch to drop before it finds its own datagram.
@@ -319,15 +319,14 @@ task<> talk_to_one_peer(endpoint local, endpoint loopback) {
     udp_socket client(here, local);
     const std::error_code no_peer = co_await code_of(client.send("to nobody"));
     check_code(no_peer, std::errc::destination_address_required);
-    BOOST_TEST(error_of([&] { static_cast<void>(client.peer_endpoint()); }).find("not connected") !=
-               std::string::npos);
-    BOOST_TEST(error_of([&] { client.connect(loopback); }).find("expected a port") != std::string::npos);
+    BOOST_TEST(error_of([&] { static_cast<void>(client.peer_endpoint()); }).contains("not connected"));
+    BOOST_TEST(error_of([&] { client.connect(loopback); }).contains("expected a port"));
 
     client.connect(server.local_endpoint());
     const endpoint own = client.local_endpoint();
     BOOST_TEST((own.with_port(0) == loopback));
     BOOST_TEST((client.peer_endpoint() == server.local_endpoint()));
-    BOOST_TEST(error_of([&] { client.connect(own); }).find("already connected") != std::string::npos);
+    BOOST_TEST(error_of([&] { client.connect(own); }).contains("already connected"));
     co_await stranger.send("forged", own);
     co_await client.send("question");
     const datagram request = co_await server.receive();
@@ -377,7 +376,7 @@ task<> share_a_udp_port() {
     const udp_socket older(here, shared, {.reuse_address = true});
     udp_socket newest(here, shared, {.reuse_address = true});
     const std::string error = error_of([&] { udp_socket(here, shared, {.reuse_port = true}); });
-    expect(error.find("address in use") != std::string::npos, "expected a refusal, found " + error);
+    expect(error.contains("address in use"), "expected a refusal, found " + error);
     co_await client.send("to the connected one", shared);
     co_await receive_once(connected);
     // The wildcard address stands for the machine itself.
@@ -544,7 +543,7 @@ CONFORMANCE_CASE(a_group_that_could_never_be_heard_is_refused, needs_nothing) {
     const auto refusal = [](udp_socket& socket, const char* group, int shift, const char* expected) {
         const auto port = static_cast<std::uint16_t>(socket.local_endpoint().port() + shift);
         const std::string error = error_of([&] { socket.join(endpoint::parse(group).with_port(port)); });
-        BOOST_TEST(error.find(expected) != std::string::npos, error);
+        BOOST_TEST(error.contains(expected), error);
     };
     refusal(any, "10.0.0.1:0", 0, "expected a multicast address");
     refusal(any, "239.255.0.1:0", 1, "expected the socket's port");

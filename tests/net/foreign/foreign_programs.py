@@ -23,7 +23,7 @@ from peers.processes import ENDS_WITH_US, ROOT, free_ports
 
 HERE = Path(__file__).resolve().parent
 DRIVERS = ("uring", "asio")
-PROJECT = f"""cmake_minimum_required(VERSION 3.25)
+PROJECT = f"""cmake_minimum_required(VERSION 4.4)
 project(foreign LANGUAGES CXX)
 find_package(phoenix REQUIRED)
 find_package(PostgreSQL REQUIRED)

@@ -32,7 +32,7 @@ using namespace std::chrono_literals;
 using ids = std::vector<node_id>;
 
 bool has_text(std::string_view text, std::string_view part) {
-    return text.find(part) != std::string_view::npos;
+    return text.contains(part);
 }
 
 /// Records decisions. Each task takes `delay`, and then throws if `is_broken`.

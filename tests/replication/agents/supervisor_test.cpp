@@ -94,7 +94,7 @@ BOOST_FIXTURE_TEST_CASE(a_prefix_selects_the_agents_by_their_ids, crew_lab) {
         apply(1, (on(1, "us/1").*member).set(1));
         BOOST_TEST(events_after(100ms) == "");
         apply(1, (on(1, "eu/1").*member).set(1));
-        BOOST_TEST(events_after(100ms).find(" eu/1 +") != std::string::npos);
+        BOOST_TEST(events_after(100ms).contains(" eu/1 +"));
     }
 }
 

@@ -53,12 +53,7 @@ struct machine {
     shard_membership others{objects, joined, list};
     settled_time times{objects, others};
     ack_exchange acks{objects, joined, others, times, options, frames, out};
-    clock_exchange clocks{frames,
-                          now,
-                          {[this] { return wall_us; },
-                           [this] {
-                               return dialled;
-                           }}};
+    clock_exchange clocks{frames, now, {[this] { return wall_us; }, [this] { return dialled; }}};
     shard_clock follower{objects, acks, clocks};
 };
 

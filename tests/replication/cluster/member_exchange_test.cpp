@@ -46,9 +46,7 @@ struct member_lab {
     node_id self;
     member_list members;
     int changes = 0;
-    member_exchange exchange{members, {}, 500, [this] {
-                                 ++changes;
-                             }};
+    member_exchange exchange{members, {}, 500, [this] { ++changes; }};
 };
 
 } // namespace

@@ -41,14 +41,14 @@ BOOST_AUTO_TEST_CASE(each_line_is_a_secret) {
 BOOST_AUTO_TEST_CASE(errors_name_the_line_without_revealing_the_secret) {
     BOOST_TEST(complaint(one + "\n\nshort\n") ==
                "expected a secret of 16 to 4096 bytes on each line, found 5 bytes on line 3");
-    BOOST_TEST(complaint(std::string(5000, 'x')).find("found 5000 bytes on line 1") != std::string::npos);
-    BOOST_TEST(complaint("").find("found 0") != std::string::npos);
-    BOOST_TEST(complaint(" \n\r\n").find("found 0") != std::string::npos);
+    BOOST_TEST(complaint(std::string(5000, 'x')).contains("found 5000 bytes on line 1"));
+    BOOST_TEST(complaint("").contains("found 0"));
+    BOOST_TEST(complaint(" \n\r\n").contains("found 0"));
     std::string many;
     for (int each = 0; each < 17; ++each) {
         many += one + std::to_string(each) + "\n";
     }
-    BOOST_TEST(complaint(many).find("found 17") != std::string::npos);
+    BOOST_TEST(complaint(many).contains("found 17"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

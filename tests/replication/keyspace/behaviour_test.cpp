@@ -11,9 +11,8 @@ namespace phoenix::replication::testing::behaviour {
 namespace {
 
 void for_each_kind(const std::function<void(behaviour_lab&)>& test, const node_options& options = {}) {
-    const state_kind ordinary{"ordinary", [](node& self) {
-                                  return std::make_unique<ordinary_adapter>(self);
-                              }};
+    const state_kind ordinary{"ordinary",
+                              [](node& self) { return std::make_unique<ordinary_adapter>(self); }};
     for (const state_kind& kind :
          {ordinary, placed_kind(true), placed_kind(false), field_kind(true), field_kind(false)}) {
         BOOST_TEST_CONTEXT(kind.name) {
@@ -354,7 +353,7 @@ BOOST_AUTO_TEST_CASE(a_member_bounds_the_placed_objects_and_writes_of_its_client
         lab.put(key, large);
     }
     lab.world.run_for(1s);
-    BOOST_TEST((!greedy->status().is_current && greedy.said.find("client_bytes_max") != std::string::npos));
+    BOOST_TEST((!greedy->status().is_current && greedy.said.contains("client_bytes_max")));
     BOOST_TEST((modest->status().is_current && modest->status().copies == 1U));
 
     lab.set_cut_off(lab.user, true);
@@ -376,7 +375,7 @@ BOOST_AUTO_TEST_CASE(a_client_uses_a_plain_field_as_a_value_once_the_member_allo
     options.keys = {"note.title/7", "note.text/7"};
     sim_client guest(lab.world, guest_types(), options);
     lab.pause();
-    BOOST_TEST(guest.said.find("accept_client_reads") != std::string::npos);
+    BOOST_TEST(guest.said.contains("accept_client_reads"));
     accept_client_reads(member, &note::title);
     guest.catch_up();
     using text = value<std::string>;

@@ -91,7 +91,7 @@ BOOST_AUTO_TEST_CASE(an_emptied_copy_stays_closed_while_the_other_one_is_down) {
         const held_answers during = here.read_all(1, consistency_level::local);
         BOOST_TEST(during.missing == 0);
         BOOST_TEST(during.failed > 0);
-        BOOST_TEST(during.error.find("its data may be on node 5") != std::string::npos, during.error);
+        BOOST_TEST(during.error.contains("its data may be on node 5"), during.error);
         BOOST_TEST(has_logged(here[4], "shard_closed"));
         BOOST_TEST(here.status(4).awaited_holders == ids{5});
         const auto metrics = testing::scrape(*here[1]);

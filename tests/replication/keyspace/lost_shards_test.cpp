@@ -151,10 +151,10 @@ struct losing_lab : removal_lab {
         const losable_reads answers = read_all(2);
         BOOST_TEST(answers.missing == 0);
         BOOST_TEST((answers.failed > 0 && answers.found > 0));
-        BOOST_TEST(answers.error.find("departure::with_loss") != std::string::npos, answers.error);
+        BOOST_TEST(answers.error.contains("departure::with_loss"), answers.error);
         const cluster_health health = await(at(2), check_health(*at(2)));
         BOOST_TEST((health.level == health_level::down));
-        BOOST_TEST(health.summary.find("--accept-loss") != std::string::npos, health.summary);
+        BOOST_TEST(health.summary.contains("--accept-loss"), health.summary);
         return answers.failed;
     }
 
@@ -239,8 +239,7 @@ BOOST_AUTO_TEST_CASE(factor_one_needs_a_disk_unless_the_keyspace_is_a_cache) {
     here.settle();
     const auto names_remedies = [](const std::system_error& e) {
         const std::string text = e.what();
-        return e.code() == errc::invalid_options && text.find("directory") != std::string::npos &&
-               text.find("is_cache") != std::string::npos;
+        return e.code() == errc::invalid_options && text.contains("directory") && text.contains("is_cache");
     };
     const keyspace_options single{.name = "carts", .shards = 1, .factor = 1};
     BOOST_CHECK_EXCEPTION((void)only->open_keyspace(single), std::system_error, names_remedies);
@@ -329,7 +328,7 @@ BOOST_AUTO_TEST_CASE(keys_fail_if_all_nodes_restart_and_the_journals_of_their_re
         here.switch_off({1, 2, 3, 4});
         for (const node_id id : damaged) {
             for (const net::sim::stored_file& file : here.world.list_files(here.machine(id), "/objects")) {
-                if (file.path.find("segment-") != std::string::npos) {
+                if (file.path.contains("segment-")) {
                     here.world.damage_file(here.machine(id), {file.path});
                 }
             }
@@ -488,7 +487,7 @@ BOOST_AUTO_TEST_CASE(only_a_removal_with_loss_gives_up_a_shard_that_has_moved_aw
     BOOST_TEST_REQUIRE(begin != std::string::npos, reason);
     const std::string listed = reason.substr(begin, reason.find(" of 'placed'") - begin) + ",";
     for (const std::uint32_t shard : moved) {
-        BOOST_TEST(listed.find(" " + std::to_string(shard) + ",") != std::string::npos, reason);
+        BOOST_TEST(listed.contains(" " + std::to_string(shard) + ","), reason);
     }
 }
 
@@ -625,9 +624,9 @@ BOOST_AUTO_TEST_CASE(a_repair_reopens_the_only_copy_even_if_nothing_of_it_is_lef
         }
         here.switch_off({4});
         for (const net::sim::stored_file& file : here.world.list_files(here.machine(4), "/objects")) {
-            if (has_snapshots && file.path.find("shard-") != std::string::npos) {
+            if (has_snapshots && file.path.contains("shard-")) {
                 here.world.damage_file(here.machine(4), {file.path});
-            } else if (!has_snapshots && file.path.find("segment-") != std::string::npos) {
+            } else if (!has_snapshots && file.path.contains("segment-")) {
                 here.world.damage_file(here.machine(4), {file.path, net::sim::file_damage::kind::cut, 512});
             }
         }
@@ -644,7 +643,7 @@ BOOST_AUTO_TEST_CASE(a_repaired_copy_does_not_wait_for_the_batches_of_its_lost_s
     here.restart_all();
     const auto list_snapshots = [&] {
         std::vector<net::sim::stored_file> files = here.world.list_files(here.machine(4), "/objects");
-        std::erase_if(files, [](const auto& each) { return each.path.find("shard-") == std::string::npos; });
+        std::erase_if(files, [](const auto& each) { return !each.path.contains("shard-"); });
         return files;
     };
     // Each snapshot must have the first batches of the present incarnation.

@@ -208,7 +208,7 @@ private:
 }
 
 [[nodiscard]] bool mentions(const std::string& text, std::string_view part) {
-    return text.find(part) != std::string::npos;
+    return text.contains(part);
 }
 
 [[nodiscard]] auto is_invalid(std::string_view part) {

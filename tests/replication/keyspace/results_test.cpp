@@ -145,7 +145,7 @@ BOOST_AUTO_TEST_CASE(a_large_result_travels_in_pieces_and_a_larger_one_is_not_re
     BOOST_TEST((pad(600'000).value_or_throw() == " 600000" + std::string(600'000, '.')));
     const result<std::string> lost = pad(800'000);
     BOOST_TEST((lost.outcome == outcome::unknown && lost.value.empty()));
-    BOOST_TEST(lost.reason.find("large_bytes_max") != std::string::npos);
+    BOOST_TEST(lost.reason.contains("large_bytes_max"));
     BOOST_TEST(pad(1).value_or_throw() == " 1 600000 800000.");
 }
 

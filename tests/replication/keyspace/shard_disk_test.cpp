@@ -131,7 +131,7 @@ public:
     }
 
     [[nodiscard]] bool has_failed_with(const std::string& text) const {
-        return machine(1).failure().find(text) != std::string::npos;
+        return machine(1).failure().contains(text);
     }
 
     /// Writes random text to the keys "0", "1", ... at once. Returns true if all writes are on all replicas' disks.

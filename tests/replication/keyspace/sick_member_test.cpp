@@ -39,10 +39,7 @@ constexpr std::size_t pinned_max = 20'000;
             [factor, shards](node& self) {
                 return std::make_unique<placed_adapter>(self, keyspace_options{"lab", shards, factor});
             },
-            true,
-            [kept](test_node& added) {
-                added.types.add<words>(kept);
-            }};
+            true, [kept](test_node& added) { added.types.add<words>(kept); }};
 }
 
 /// By default, the keyspace has one shard, whose replicas are `user` and `replicas`.
@@ -271,9 +268,7 @@ BOOST_AUTO_TEST_CASE(one_full_failed_or_hung_disk_fails_no_write) {
     const std::vector<std::function<void(cache_lab&)>> faults{
         [](cache_lab& lab) { lab.fill_disk(lab.user); },
         [](cache_lab& lab) { lab.world.change_disk(lab.machine(lab.user), {.write_error_rate = 1'000'000}); },
-        [](cache_lab& lab) {
-            lab.world.stall_disk(lab.machine(lab.user), 1min);
-        }};
+        [](cache_lab& lab) { lab.world.stall_disk(lab.machine(lab.user), 1min); }};
     const std::vector<std::pair<durability, consistency_level>> demands{
         {durability::disk, consistency_level::local},
         {durability::interval, consistency_level::local.durable()},

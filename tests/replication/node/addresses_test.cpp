@@ -107,7 +107,7 @@ BOOST_AUTO_TEST_CASE(unreachable_addresses_of_a_host_name_do_not_delay_a_link_to
     here.world.run_for(10s);
     const target_status dead = target_at(last, "10.0.0.1:7000");
     BOOST_TEST(!dead.is_linked);
-    BOOST_TEST(dead.failure.find("no connection within 5000 ms") != std::string::npos, dead.failure);
+    BOOST_TEST(dead.failure.contains("no connection within 5000 ms"), dead.failure);
 }
 
 BOOST_AUTO_TEST_CASE(trap_address_outlives_node_a_new_node_at_an_old_address_is_found) {
@@ -161,7 +161,7 @@ BOOST_AUTO_TEST_CASE(a_node_follows_changes_to_the_addresses_of_a_host_name) {
     here.world.run_for(5s);
     BOOST_TEST_REQUIRE(one->status().targets.size() == 1U);
     BOOST_TEST(one->status().targets[0].address == "");
-    BOOST_TEST(one->status().targets[0].failure.find("peers.internal") != std::string::npos);
+    BOOST_TEST(one->status().targets[0].failure.contains("peers.internal"));
     const test_node& two = here.add(here.options(2));
     const test_node& three = here.add(here.options(3));
     here.world.name_host(two.machine(), "peers.internal");
@@ -310,18 +310,18 @@ BOOST_AUTO_TEST_CASE(both_sides_say_why_they_are_not_linked) {
     here.world.run_for(5s);
     const target_status target = target_at(two, "10.0.0.1:7000");
     BOOST_TEST(!target.is_linked);
-    BOOST_TEST(target.failure.find("another cluster") != std::string::npos, target.failure);
+    BOOST_TEST(target.failure.contains("another cluster"), target.failure);
     BOOST_TEST(two.has_said("another cluster"));
     const node_status now = one->status();
     BOOST_TEST_REQUIRE(now.refusals.size() == 1U);
     BOOST_TEST(now.refusals[0].node == 2U);
     BOOST_TEST(now.refusals[0].address.starts_with("10.0.0.2:"));
-    BOOST_TEST(now.refusals[0].reason.find("another cluster") != std::string::npos);
+    BOOST_TEST(now.refusals[0].reason.contains("another cluster"));
     BOOST_TEST(one.has_said("another cluster"));
     // The peer was refused several times, but this was logged only once.
     BOOST_TEST(now.sessions.refused >= 3U);
     BOOST_TEST(std::ranges::count_if(one.said, [](const std::string& each) {
-                   return each.starts_with("no session") && each.find("another cluster") != std::string::npos;
+                   return each.starts_with("no session") && each.contains("another cluster");
                }) == 1);
 }
 
@@ -380,7 +380,7 @@ BOOST_AUTO_TEST_CASE(subscribers_are_told_of_peers_that_join_and_leave) {
         BOOST_TEST_REQUIRE(seen.size() == 2U);
         BOOST_TEST((seen[1].peer == seen[0].peer));
         BOOST_TEST(!seen[1].is_up);
-        BOOST_TEST(seen[1].reason.find("the node leaves") != std::string::npos, seen[1].reason);
+        BOOST_TEST(seen[1].reason.contains("the node leaves"), seen[1].reason);
         here.world.start(two.machine());
         here.world.run_for(5s);
         BOOST_TEST_REQUIRE(seen.size() == 3U);

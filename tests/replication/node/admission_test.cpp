@@ -123,8 +123,8 @@ BOOST_FIXTURE_TEST_CASE(a_cluster_of_one_refuses_a_newcomer_that_lacks_one_type,
     const test_node& two = add_node(2, {1});
     let_nodes_meet();
     const std::string reason = "node 1 refuses node 2: expected the type \"tally\"";
-    BOOST_TEST(one->status().refusals.at(0).reason.find(reason) != std::string::npos);
-    BOOST_TEST(two->status().targets.at(0).failure.find(reason) != std::string::npos);
+    BOOST_TEST(one->status().refusals.at(0).reason.contains(reason));
+    BOOST_TEST(two->status().targets.at(0).failure.contains(reason));
     BOOST_CHECK_NO_THROW(add_to_total(one));
 }
 
@@ -217,8 +217,7 @@ BOOST_FIXTURE_TEST_CASE(a_node_that_is_only_dialled_cannot_finalize_alone_after_
     partition({1});
     power_cycle(one);
     BOOST_TEST(!one.has_said("is finalized"));
-    BOOST_TEST(one.machine().failure().find("expected finalizes_upgrades") != std::string::npos,
-               one.machine().failure());
+    BOOST_TEST(one.machine().failure().contains("expected finalizes_upgrades"), one.machine().failure());
 
     one.options.members = {1, 2};
     power_cycle(one);

@@ -84,8 +84,7 @@ struct client_lab : test_cluster {
 
 [[nodiscard]] bool is_rejected(const result<>& result, errc code, std::string_view reason) {
     BOOST_TEST_INFO(result.reason);
-    return result.outcome == outcome::rejected && result.error == code &&
-           result.reason.find(reason) != std::string::npos;
+    return result.outcome == outcome::rejected && result.error == code && result.reason.contains(reason);
 }
 
 /// A store and a client's copy of it, without a network.
@@ -220,7 +219,7 @@ BOOST_AUTO_TEST_CASE(slow_writes_of_many_clients_are_spread_over_turns_and_keep_
     }
     const add_word tea{"tea"};
     std::vector<std::tuple<sim_client*, std::string, sim_client::future>> writes;
-    for (char name = 'a'; sim_client & guest : guests) {
+    for (char name = 'a'; sim_client& guest : guests) {
         for (char number = '0'; number <= '9'; ++number) {
             const std::string key{name, number};
             writes.emplace_back(&guest, key, guest.begin(guest->open<words>(key).update(tea)));
@@ -633,7 +632,7 @@ BOOST_AUTO_TEST_CASE(a_loading_member_serves_no_copy) {
         is_rejected(guest.finish(guest->open<words>("shelf").remove(1s)), errc::unavailable, "not complete"));
     guest.catch_up();
     BOOST_TEST(!member->is_loading());
-    BOOST_TEST(guest->status().last_failure.find("loading") != std::string::npos);
+    BOOST_TEST(guest->status().last_failure.contains("loading"));
 }
 
 BOOST_AUTO_TEST_CASE(a_repair_changes_only_the_client) {
@@ -741,7 +740,7 @@ BOOST_AUTO_TEST_CASE(a_member_bounds_its_clients_and_lets_no_admin_client_write)
     result<> refusal;
     lab.world.add_node([&](net::sim::node& on) { return write_as_admin_client(&on.here(), &refusal); });
     lab.world.run_for(1s);
-    BOOST_TEST(second->status().last_failure.find("clients_max") != std::string::npos);
+    BOOST_TEST(second->status().last_failure.contains("clients_max"));
     BOOST_TEST(is_rejected(refusal, errc::refused, "admin clients may not call"));
     lab.world.stop(first.machine());
     second.catch_up();
@@ -771,8 +770,8 @@ BOOST_AUTO_TEST_CASE(a_type_that_the_member_does_not_know_is_not_read_as_empty) 
     types.add<visits>("visits");
     sim_client guest(lab.world, types);
     guest.catch_up();
-    BOOST_TEST(guest.said.find("does not know the type \"sett\"") != std::string::npos);
-    BOOST_TEST(guest.said.find("visits") == std::string::npos);
+    BOOST_TEST(guest.said.contains("does not know the type \"sett\""));
+    BOOST_TEST(!guest.said.contains("visits"));
     const auto is_unsupported = [](const std::system_error& e) {
         return e.code() == errc::unsupported_type;
     };

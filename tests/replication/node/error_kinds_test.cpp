@@ -36,12 +36,12 @@ std::string kinds_of(std::error_code code) {
 /// Asks the compiler, which spells any other value as a cast. So a new code cannot be forgotten here.
 template <auto Code>
 bool is_enumerator() {
-    return std::string_view(__PRETTY_FUNCTION__).find("errc)") == std::string_view::npos;
+    return !std::string_view(__PRETTY_FUNCTION__).contains("errc)");
 }
 
 void expect_one_kind(std::error_code code) {
     const std::string names = kinds_of(code);
-    BOOST_TEST((!names.empty() && names.find(',') == std::string::npos),
+    BOOST_TEST((!names.empty() && !names.contains(',')),
                code << " (" << code.message() << "): expected one kind, found \"" << names << '"');
 }
 

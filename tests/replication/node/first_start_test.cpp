@@ -52,8 +52,7 @@ struct starting_nodes : test_cluster {
     }
 
     [[nodiscard]] static bool waits_for(const test_node& at, const std::string& whom) {
-        return at->is_loading() &&
-               at->admin().loading_obstacle().find("waits for " + whom) != std::string::npos;
+        return at->is_loading() && at->admin().loading_obstacle().contains("waits for " + whom);
     }
 };
 

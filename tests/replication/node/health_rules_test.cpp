@@ -136,9 +136,9 @@ BOOST_AUTO_TEST_CASE(a_relayed_link_is_a_warning_and_its_only_relay_may_not_stop
     BOOST_TEST(to_string(health.level) == "degraded");
     BOOST_TEST(health.summary == "node 2 reaches node 3 only through node 1");
     BOOST_TEST(health.tolerated_failures == 0U);
-    BOOST_TEST(to_json(health).find(R"("relay":1)") != std::string::npos);
+    BOOST_TEST(to_json(health).contains(R"("relay":1)"));
     BOOST_TEST(stop_permissions(reports) == "nyy");
-    BOOST_TEST(health.members[0].stop_obstacle.find("between nodes 2 and 3") != std::string::npos);
+    BOOST_TEST(health.members[0].stop_obstacle.contains("between nodes 2 and 3"));
 }
 
 BOOST_AUTO_TEST_CASE(a_relay_may_stop_if_another_node_can_take_over) {

@@ -45,8 +45,7 @@ const std::string too_large(4097, 'x');
 
 [[nodiscard]] bool is_too_large(const std::system_error& e) {
     return e.code() == errc::limit_exceeded &&
-           std::string(e.what()).find("4096 bytes (tuning.delta.frames.object_bytes_max)") !=
-               std::string::npos;
+           std::string(e.what()).contains("4096 bytes (tuning.delta.frames.object_bytes_max)");
 }
 
 [[nodiscard]] bool is_rejected_for_size(const result<>& status) {
@@ -242,9 +241,7 @@ BOOST_FIXTURE_TEST_CASE(a_directory_from_higher_limits_loads_and_replicates_or_i
     };
     restart_all({.key_bytes_max = 99});
     world.run_for(1s);
-    BOOST_TEST(failure.find("99 bytes (tuning.delta.frames.key_bytes_max), found one of 100") !=
-                   std::string::npos,
-               failure);
+    BOOST_TEST(failure.contains("99 bytes (tuning.delta.frames.key_bytes_max), found one of 100"), failure);
     shut_down();
 }
 

@@ -118,7 +118,7 @@ private:
                                      std::string_view reason) {
     BOOST_TEST(found.is_ok() == !found.error);
     BOOST_TEST_INFO(found.reason);
-    return found.outcome == kind && found.reason.find(reason) != std::string::npos;
+    return found.outcome == kind && found.reason.contains(reason);
 }
 
 using enum equipment;

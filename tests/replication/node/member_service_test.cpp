@@ -251,8 +251,7 @@ BOOST_AUTO_TEST_CASE(a_node_without_the_service_keeps_loading_while_it_is_refuse
     BOOST_TEST(stranger->is_loading());
     // In some attempts, the reset of the connection overtakes the reason.
     const auto knows_reason = [&] {
-        return stranger->status().targets.at(0).failure.find("Node 3 does not take part") !=
-               std::string::npos;
+        return stranger->status().targets.at(0).failure.contains("Node 3 does not take part");
     };
     BOOST_TEST(here.world.run_until(knows_reason, 15s));
 

@@ -179,7 +179,7 @@ struct node_log {
 
     [[nodiscard]] bool has(std::string_view text) const {
         for (const std::string& each : lines) {
-            if (each.find(text) != std::string::npos) {
+            if (each.contains(text)) {
                 return true;
             }
         }

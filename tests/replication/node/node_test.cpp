@@ -399,9 +399,8 @@ BOOST_AUTO_TEST_CASE(invalid_options_are_refused_and_the_error_names_the_option)
     const auto refused = [&](auto change, std::string_view name) {
         node_options options = options_of_node(1);
         change(options);
-        BOOST_CHECK_EXCEPTION(node(loop, node_types(), options), std::system_error, [&](const auto& e) {
-            return std::string_view(e.what()).find(name) != std::string_view::npos;
-        });
+        BOOST_CHECK_EXCEPTION(node(loop, node_types(), options), std::system_error,
+                              [&](const auto& e) { return std::string_view(e.what()).contains(name); });
     };
     refused([](node_options& options) { options.id = 0; }, "id");
     refused([](node_options& options) { options.cluster.clear(); }, "cluster");

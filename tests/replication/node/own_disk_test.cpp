@@ -120,7 +120,7 @@ BOOST_AUTO_TEST_CASE(a_stale_read_waits_for_a_leader_if_a_crash_has_followed_a_c
     start_again(ending::lost_power);
     const auto alone = await(1, settings().read("route", consistency_level::local));
     BOOST_TEST((alone.error == errc::unavailable));
-    BOOST_TEST(alone.reason.find("only a leader can tell") != std::string::npos, alone.reason);
+    BOOST_TEST(alone.reason.contains("only a leader can tell"), alone.reason);
     heal();
     const auto linked = await(1, settings().read("route", call_options(consistency_level::local, 30s)));
     BOOST_TEST(linked.value_or_throw().found.value().value == "south");
@@ -182,9 +182,7 @@ BOOST_AUTO_TEST_CASE(calls_that_cannot_wait_are_refused_throughout_the_recovery)
         [&] { static_cast<void>(kept.deadline()); },
         [&] { one->open<rights>("seats").update([](auto seats) { seats.increment(1); }); },
         [&] { static_cast<void>(one->stamp()); },
-        [&] {
-            static_cast<void>(one->token());
-        }};
+        [&] { static_cast<void>(one->token()); }};
     const auto written = spawn(one, kept.update(add, consistency_level::local));
     bool has_met_part = false;
     await([&] {
@@ -210,7 +208,7 @@ BOOST_AUTO_TEST_CASE(other_calls_wait_within_their_timeouts) {
     BOOST_TEST(one.has_objects());
     BOOST_TEST((await(hurried).error == errc::not_ready));
     BOOST_TEST((await(reached).is_ok() && await(barrier).is_ok()));
-    BOOST_TEST(await(seats).reason.find("found 3") != std::string::npos, await(seats).reason);
+    BOOST_TEST(await(seats).reason.contains("found 3"), await(seats).reason);
     BOOST_TEST(await(listed).value.keys == std::vector<std::string>{"hits"});
 }
 

@@ -136,8 +136,7 @@ BOOST_AUTO_TEST_CASE(a_node_without_groups_joins_one_of_two_twin_clusters_and_st
     BOOST_TEST(both.links() == 3U);
     BOOST_TEST(holds(both, is_ours ? "ours" : "theirs"));
     BOOST_TEST(!holds(both, is_ours ? "theirs" : "ours"));
-    BOOST_TEST(both->status().targets.at(0).failure.find("correct the peers' addresses") !=
-               std::string::npos);
+    BOOST_TEST(both->status().targets.at(0).failure.contains("correct the peers' addresses"));
     both.options.peers = here.addresses_from(is_ours ? 1 : 4);
     here.restart(both);
     here.world.run_for(30s);
@@ -209,8 +208,7 @@ BOOST_FIXTURE_TEST_CASE(a_node_with_only_the_addresses_of_a_twin_cluster_is_not_
     at(6).options.peers = addresses(3);
     restart(at(6));
     world.run_for(30s);
-    BOOST_TEST(readiness_text(at(6)).find("correct the peers' addresses") != std::string::npos,
-               readiness_text(at(6)));
+    BOOST_TEST(readiness_text(at(6)).contains("correct the peers' addresses"), readiness_text(at(6)));
     world.start(machine(4));
     world.run_for(20s);
     BOOST_TEST(readiness_text(at(6)) == "ready");
@@ -256,14 +254,8 @@ BOOST_FIXTURE_TEST_CASE(a_member_that_runs_without_its_list_links_to_only_one_cl
 BOOST_AUTO_TEST_CASE(a_node_that_all_peers_refuse_is_not_ready_and_says_why) {
     const net::testing::test_authority authority("root", net::wall_time(1'600'000'000s));
     const std::pair<std::string, std::function<void(node_options&)>> mistakes[] = {
-        {"the same secret",
-         [](node_options& options) {
-             options.secret = "the secret of another cluster";
-         }},
-        {"the same limits",
-         [](node_options& options) {
-             --options.tuning.delta.frames.peers_max;
-         }},
+        {"the same secret", [](node_options& options) { options.secret = "the secret of another cluster"; }},
+        {"the same limits", [](node_options& options) { --options.tuning.delta.frames.peers_max; }},
         {"TLS",
          [&](node_options& options) {
              options.security.tls = tls_mode::required;
@@ -286,7 +278,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_all_peers_refuse_is_not_ready_and_says_why) {
             here.world.run_for(40s);
             const std::string text = readiness_text(changed);
             BOOST_TEST(text.starts_with("loading: no peer accepts it"), text);
-            BOOST_TEST(text.find(advice) != std::string::npos, text);
+            BOOST_TEST(text.contains(advice), text);
             BOOST_TEST(changed.has_said("keeps loading, because no peer accepts it"));
             BOOST_TEST(readiness_text(here[1]) == "ready");
 

@@ -82,7 +82,7 @@ struct removal_lab : lab {
         BOOST_TEST(which->is_loading());
         BOOST_TEST(has_logged(which, "banned"));
         const std::string readiness = to_string(readiness_probe(which.machine().here(), *which).check());
-        BOOST_TEST(readiness.find("banned") != std::string::npos, readiness);
+        BOOST_TEST(readiness.contains("banned"), readiness);
         BOOST_CHECK_EXCEPTION(put(which, "late"), std::system_error,
                               [](const std::system_error& e) { return e.code() == errc::banned; });
         BOOST_TEST(which.links() == 0U);

@@ -73,9 +73,7 @@ struct notifier_lab {
     type_registry types = node_types();
     object_store objects{types, {1, 1}};
     detail::protocol_host frames{here};
-    detail::notifier subscribers{here, objects, [this] {
-                                     return frames.has_unsent();
-                                 }};
+    detail::notifier subscribers{here, objects, [this] { return frames.has_unsent(); }};
 };
 
 net::task<> notify_until_told(net::scope& children, detail::notifier* subscribers, const int* told) {

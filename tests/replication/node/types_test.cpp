@@ -38,8 +38,7 @@ node_options dialing(node_id id, const loopback_node& peer) {
     try {
         at.add("ann");
     } catch (const std::system_error& e) {
-        return e.code() == errc::unsupported_type &&
-               std::string_view(e.what()).find(why) != std::string_view::npos;
+        return e.code() == errc::unsupported_type && std::string_view(e.what()).contains(why);
     }
     return false;
 }

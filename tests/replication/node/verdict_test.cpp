@@ -103,7 +103,7 @@ struct judged_cluster : testing::test_cluster {
 
 [[nodiscard]] boost::test_tools::assertion_result has_text(const std::string& found,
                                                            std::string_view wanted) {
-    boost::test_tools::assertion_result has(found.find(wanted) != std::string::npos);
+    boost::test_tools::assertion_result has(found.contains(wanted));
     has.message() << "expected \"" << wanted << "\" in \"" << found << '"';
     return has;
 }

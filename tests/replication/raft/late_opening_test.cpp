@@ -96,9 +96,8 @@ BOOST_AUTO_TEST_CASE(a_group_catches_up_although_a_snapshot_was_sent_before_it_w
 }
 
 BOOST_AUTO_TEST_CASE(a_node_can_outlive_the_disk_of_its_groups) {
-    service_lab here({.nodes = 1, .adjust = [](service_options& options) {
-                          options.failure_stops_node = false;
-                      }});
+    service_lab here(
+        {.nodes = 1, .adjust = [](service_options& options) { options.failure_stops_node = false; }});
     here.write(1, "tea");
     here.world.change_disk(here.machine(1), {.sync_error_rate = 1'000'000});
     BOOST_TEST(!here.propose(1, "milk").is_ok());

@@ -203,9 +203,7 @@ BOOST_AUTO_TEST_CASE(one_long_command_is_no_overload) {
 }
 
 BOOST_AUTO_TEST_CASE(a_slow_leader_holds_back_the_commands_of_fast_followers) {
-    service_lab here({.adjust = [](service_options& options) {
-        options.apply_backlog_max = 200ms;
-    }});
+    service_lab here({.adjust = [](service_options& options) { options.apply_backlog_max = 200ms; }});
     slow_down(here, 1, 10ms);
     here.write(1, "tea", 4);
     const receipts results =

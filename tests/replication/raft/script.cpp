@@ -121,7 +121,7 @@ private:
             const std::string text = " " + message_text(each) + " ";
             const bool matches = std::ranges::all_of(wanted, [&](const std::string& word) {
                 return word.find_first_not_of("0123456789") == std::string::npos ||
-                       text.find(" " + word + (word.ends_with("->") ? "" : " ")) != std::string::npos;
+                       text.contains(" " + word + (word.ends_with("->") ? "" : " "));
             });
             if (matches && taken.size() < count) {
                 taken.push_back(std::move(each));
@@ -189,7 +189,7 @@ private:
 
     void each_host(const words& given, const std::function<void(lab_member&)>& call) {
         for (auto& [id, each] : lab_->hosts) {
-            if (given.empty() || std::ranges::find(given, number(id)) != given.end()) {
+            if (given.empty() || std::ranges::contains(given, number(id))) {
                 call(each);
             }
         }
@@ -210,32 +210,17 @@ private:
     std::uint64_t proposals_ = 0;
 
     const std::map<std::string, command> commands_{
-        {"set",
-         [this](const words& given) {
-             set_option(given);
-         }},
-        {"leases",
-         [this](const words& /*given*/) {
-             options_.uses_leases = true;
-         }},
+        {"set", [this](const words& given) { set_option(given); }},
+        {"leases", [this](const words& /*given*/) { options_.uses_leases = true; }},
         {"members",
          [this](const words& given) {
              lab_.reset();
              held_.clear();
              lab_ = std::make_unique<group_lab>(members_in(given), options_);
          }},
-        {"add",
-         [this](const words& given) {
-             lab_->start(lab_->add(node_id(value(given, 0))));
-         }},
-        {"wait",
-         [this](const words& given) {
-             wait(given);
-         }},
-        {"run",
-         [this](const words& given) {
-             run_for(given);
-         }},
+        {"add", [this](const words& given) { lab_->start(lab_->add(node_id(value(given, 0)))); }},
+        {"wait", [this](const words& given) { wait(given); }},
+        {"run", [this](const words& given) { run_for(given); }},
         {"turn",
          [this](const words& given) {
              each_host(given, [&](lab_member& each) {
@@ -259,10 +244,7 @@ private:
              }
              lab_->complete_write(node(given));
          }},
-        {"settle",
-         [this](const words& /*given*/) {
-             lab_->settle();
-         }},
+        {"settle", [this](const words& /*given*/) { lab_->settle(); }},
         {"deliver",
          [this](const words& given) {
              for (const message& each : take(given)) {
@@ -295,36 +277,18 @@ private:
                  lab_->deliver(each);
              }
          }},
-        {"cut",
-         [this](const words& given) {
-             cut(given);
-         }},
-        {"heal",
-         [this](const words& /*given*/) {
-             lab_->cut_links.clear();
-         }},
+        {"cut", [this](const words& given) { cut(given); }},
+        {"heal", [this](const words& /*given*/) { lab_->cut_links.clear(); }},
         {"network",
          [this](const words& /*given*/) {
              for (const message& each : lab_->network) {
                  print(message_text(each));
              }
          }},
-        {"campaign",
-         [this](const words& given) {
-             node(given).core->campaign(node(given).now);
-         }},
-        {"elect",
-         [this](const words& given) {
-             elect(node(given));
-         }},
-        {"propose",
-         [this](const words& given) {
-             propose(given);
-         }},
-        {"read",
-         [this](const words& given) {
-             lab_->read(node(given), node_id(value(given, 1)));
-         }},
+        {"campaign", [this](const words& given) { node(given).core->campaign(node(given).now); }},
+        {"elect", [this](const words& given) { elect(node(given)); }},
+        {"propose", [this](const words& given) { propose(given); }},
+        {"read", [this](const words& given) { lab_->read(node(given), node_id(value(given, 1))); }},
         {"change",
          [this](const words& given) {
              node(given).core->change(node(given).now, ++proposals_, members_in(given, 1));
@@ -333,39 +297,19 @@ private:
          [this](const words& given) {
              node(given).core->transfer(node(given).now, node_id(value(given, 1)));
          }},
-        {"resign",
-         [this](const words& given) {
-             node(given).core->resign(node(given).now);
-         }},
-        {"lost",
-         [this](const words& given) {
-             node(given).core->lost(node(given).now, node(given, 1).id);
-         }},
+        {"resign", [this](const words& given) { node(given).core->resign(node(given).now); }},
+        {"lost", [this](const words& given) { node(given).core->lost(node(given).now, node(given, 1).id); }},
         {"crash",
-         [this](const words& given) {
-             lab_->crash(node(given), given.size() > 1 ? value(given, 1) : 0);
-         }},
-        {"start",
-         [this](const words& given) {
-             lab_->start(node(given));
-         }},
-        {"wipe",
-         [this](const words& given) {
-             wipe(node(given));
-         }},
+         [this](const words& given) { lab_->crash(node(given), given.size() > 1 ? value(given, 1) : 0); }},
+        {"start", [this](const words& given) { lab_->start(node(given)); }},
+        {"wipe", [this](const words& given) { wipe(node(given)); }},
         {"forget",
          [this](const words& given) {
              std::vector<entry>& entries = node(given).disk.entries;
              entries.resize(entries.size() - value(given, 1));
          }},
-        {"snapshot",
-         [this](const words& given) {
-             lab_->take_snapshot(node(given));
-         }},
-        {"restoring",
-         [this](const words& given) {
-             node(given).core->set_unfit(true);
-         }},
+        {"snapshot", [this](const words& given) { lab_->take_snapshot(node(given)); }},
+        {"restoring", [this](const words& given) { node(given).core->set_unfit(true); }},
         {"restore",
          [this](const words& /*given*/) {
              for (const pending_snapshot& each : std::exchange(lab_->snapshots, {})) {
@@ -374,18 +318,9 @@ private:
                  lab_->deliver(each);
              }
          }},
-        {"status",
-         [this](const words& given) {
-             print_each(given, status_text);
-         }},
-        {"roles",
-         [this](const words& given) {
-             print_each(given, role_text);
-         }},
-        {"disk",
-         [this](const words& given) {
-             print_each(given, disk_text);
-         }},
+        {"status", [this](const words& given) { print_each(given, status_text); }},
+        {"roles", [this](const words& given) { print_each(given, role_text); }},
+        {"disk", [this](const words& given) { print_each(given, disk_text); }},
         {"log",
          [this](const words& given) {
              const entry_log& log = node(given).core->log();

@@ -39,10 +39,9 @@ std::set<std::filesystem::path> script_files() {
 void check_script(const std::filesystem::path& path) {
     std::ifstream in(path);
     const std::string expected(std::istreambuf_iterator<char>(in), {});
-    BOOST_TEST_REQUIRE(expected.find("\n----\n") != std::string::npos,
-                       "expected a line ---- in " << path << ", found none");
+    BOOST_TEST_REQUIRE(expected.contains("\n----\n"), "expected a line ---- in " << path << ", found none");
     const std::string actual = run_script(expected);
-    BOOST_TEST(actual.find("VIOLATION") == std::string::npos, "the script violates a safety property");
+    BOOST_TEST(!actual.contains("VIOLATION"), "the script violates a safety property");
     if (std::getenv("PHOENIX_REWRITE") != nullptr) {
         std::ofstream(path) << actual;
         return;

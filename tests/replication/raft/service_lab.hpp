@@ -182,7 +182,7 @@ private:
 
 /// Returns true if `text` contains `part`.
 [[nodiscard]] inline bool mentions(std::string_view text, std::string_view part) noexcept {
-    return text.find(part) != std::string_view::npos;
+    return text.contains(part);
 }
 
 } // namespace phoenix::replication::raft::testing

@@ -346,9 +346,8 @@ BOOST_AUTO_TEST_CASE(reads_fail_after_the_state_machine_has_thrown) {
 
 BOOST_AUTO_TEST_CASE(a_read_that_waited_for_a_frozen_leader_does_not_return_old_data) {
     for (const bool uses_leases : {false, true}) {
-        service_lab here({.adjust = [=](service_options& options) {
-            options.group.uses_leases = uses_leases;
-        }});
+        service_lab here(
+            {.adjust = [=](service_options& options) { options.group.uses_leases = uses_leases; }});
         here.write(1, "tea");
         std::optional<texts> found;
         std::optional<net::stream> connection;
@@ -364,9 +363,8 @@ BOOST_AUTO_TEST_CASE(a_read_that_waited_for_a_frozen_leader_does_not_return_old_
 
 BOOST_AUTO_TEST_CASE(reads_by_lease_cost_no_message) {
     for (const bool uses_leases : {false, true}) {
-        service_lab here({.adjust = [=](service_options& options) {
-            options.group.uses_leases = uses_leases;
-        }});
+        service_lab here(
+            {.adjust = [=](service_options& options) { options.group.uses_leases = uses_leases; }});
         here.write(1, "tea");
         here.world.run_for(10ms);
         const std::uint64_t before = here.world.counted().bytes;

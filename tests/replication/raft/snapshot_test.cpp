@@ -86,9 +86,8 @@ BOOST_AUTO_TEST_CASE(snapshots_do_not_cause_further_snapshots) {
 }
 
 BOOST_AUTO_TEST_CASE(a_former_leader_that_lacks_few_entries_needs_no_snapshot) {
-    service_lab here({.snapshot_after = 20, .adjust = [](service_options& options) {
-                          options.group.trailing_entries = 20;
-                      }});
+    service_lab here({.snapshot_after = 20,
+                      .adjust = [](service_options& options) { options.group.trailing_entries = 20; }});
     here.write(1, "tea", 100);
     here.kill(1);
     here.write(2, "milk");

@@ -173,7 +173,7 @@ BOOST_AUTO_TEST_CASE(a_segment_of_an_older_format_is_refused) {
     bytes older;
     append_record(older, {record_kind::segment_begin, 1, 0, 0}, pieces);
     const auto names_the_format = [](const std::system_error& e) {
-        return std::string_view(e.what()).find("found 1. Use the release") != std::string_view::npos;
+        return std::string_view(e.what()).contains("found 1. Use the release");
     };
     BOOST_CHECK_EXCEPTION(static_cast<void>(read_segment_begin(older)), std::system_error, names_the_format);
 }

@@ -126,9 +126,8 @@ BOOST_AUTO_TEST_CASE(a_faulty_collector_does_not_spoil_the_scrape) {
     BOOST_TEST(scrape(metrics) == "# HELP tea Help.\n# TYPE tea gauge\ntea 1\n");
     BOOST_TEST_REQUIRE(failures.size() == 2U);
     BOOST_TEST(failures[0].ends_with("spilt"));
-    BOOST_TEST(failures[1].find("tea") != std::string::npos);
-    BOOST_TEST(to_string(metrics.collect()).find("\nphoenix_collector_failures_total 3\n") !=
-               std::string::npos);
+    BOOST_TEST(failures[1].contains("tea"));
+    BOOST_TEST(to_string(metrics.collect()).contains("\nphoenix_collector_failures_total 3\n"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

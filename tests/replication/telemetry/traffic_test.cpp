@@ -33,7 +33,7 @@ using codec::frame_kind;
 }
 
 [[nodiscard]] boost::test_tools::assertion_result shows(const std::string& output, std::string_view part) {
-    boost::test_tools::assertion_result result(output.find(part) != std::string::npos);
+    boost::test_tools::assertion_result result(output.contains(part));
     result.message() << " in: " << output.substr(0, 3000);
     return result;
 }

@@ -238,7 +238,7 @@ BOOST_AUTO_TEST_CASE(the_failure_of_the_node_reaches_every_caller) {
     const std::error_code cause = error_of([&] { one.wait_until_caught_up(); });
     BOOST_TEST((cause && cause != errc::stopping && cause != errc::interrupted));
     BOOST_CHECK_THROW(pending.get(), std::system_error);
-    BOOST_TEST(one.increment("hits").reason.find(options.directory) != std::string::npos);
+    BOOST_TEST(one.increment("hits").reason.contains(options.directory));
     BOOST_TEST(error_of([&] { return one.view_of<counter>("hits"); }) == errc::stopping);
     BOOST_TEST(error_of([&] { one.stop(); }) == cause);
 }
@@ -254,14 +254,13 @@ BOOST_AUTO_TEST_CASE(the_views_of_a_failed_node_throw_the_cause) {
     };
 
     const auto added = std::make_shared<fuse>();
-    node_thread one(options_of(1), quiet({.before_run = [&](node& self) {
-                        self.admin().add_service(added);
-                    }}));
+    node_thread one(options_of(1),
+                    quiet({.before_run = [&](node& self) { self.admin().add_service(added); }}));
     const view<counter> hits = one.view_of<counter>("hits");
     one.call([&](node&) { added->blown.set(); }).get();
     BOOST_TEST(eventually([&] { return error_of([&] { return hits->value(); }) == errc::stopping; }));
     BOOST_CHECK_EXCEPTION(static_cast<void>(hits.read()), std::system_error, [](const std::system_error& e) {
-        return std::string_view(e.what()).find("the fuse has blown") != std::string_view::npos;
+        return std::string_view(e.what()).contains("the fuse has blown");
     });
 }
 
@@ -285,9 +284,8 @@ BOOST_AUTO_TEST_CASE(the_thread_of_the_node_may_write_but_not_wait_for_itself) {
 }
 
 BOOST_AUTO_TEST_CASE(a_write_may_be_queued_before_the_node_runs) {
-    node_thread one(options_of(1), quiet({.before_run = [&one](node&) {
-                        one.increment("hits").throw_if_failed();
-                    }}));
+    node_thread one(options_of(1),
+                    quiet({.before_run = [&one](node&) { one.increment("hits").throw_if_failed(); }}));
     BOOST_TEST((one.flush() && count_at(one, "hits") == 1));
 }
 
@@ -361,9 +359,8 @@ BOOST_AUTO_TEST_CASE(the_copies_of_views_count_towards_the_memory_limit) {
 
 BOOST_AUTO_TEST_CASE(a_failed_write_is_reported_to_the_thread_that_made_it) {
     std::atomic<int> failures = 0;
-    node_thread one(options_of(1), quiet({.on_write_failure = [&](std::string_view, const result<>&) {
-                        ++failures;
-                    }}));
+    node_thread one(options_of(1),
+                    quiet({.on_write_failure = [&](std::string_view, const result<>&) { ++failures; }}));
     BOOST_TEST(one.increment(std::string(100'000, 'k')).is_ok());
     BOOST_TEST(one.increment("hits").is_ok());
     BOOST_TEST(std::async(std::launch::async, [&] { return one.flush(); }).get().is_ok());

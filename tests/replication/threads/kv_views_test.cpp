@@ -11,9 +11,8 @@ BOOST_AUTO_TEST_SUITE(kv_views)
 
 struct kv_thread {
     explicit kv_thread(std::size_t voters = 1)
-        : thread(expecting(voters), quiet({.before_run = [this](node& self) {
-                     store = self.open_kv("settings");
-                 }})) {}
+        : thread(expecting(voters),
+                 quiet({.before_run = [this](node& self) { store = self.open_kv("settings"); }})) {}
 
     [[nodiscard]] static node_options expecting(std::size_t voters) {
         node_options options = options_of(1);

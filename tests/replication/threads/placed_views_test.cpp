@@ -11,9 +11,7 @@ BOOST_AUTO_TEST_SUITE(placed_views)
 
 struct placed_thread {
     explicit placed_thread(const node_options& options)
-        : thread(options, quiet({.before_run = [this](node& self) {
-                     open(self);
-                 }})) {}
+        : thread(options, quiet({.before_run = [this](node& self) { open(self); }})) {}
 
     void open(node& self) {
         space = &self.open_keyspace({.name = "hits", .shards = 2, .factor = 1, .is_cache = true});

@@ -85,7 +85,7 @@ BOOST_AUTO_TEST_CASE(a_forked_child_is_refused_and_does_not_disturb_the_parent) 
         return holds_in_child([&] {
             const result<> found = action();
             return found.outcome == outcome::rejected && found.error == net::errc::loop_after_fork &&
-                   found.reason.find("after fork") != std::string::npos;
+                   found.reason.contains("after fork");
         });
     };
     BOOST_TEST(is_rejected([&] { return one->increment("hits"); }));

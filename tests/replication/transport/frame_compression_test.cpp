@@ -131,7 +131,7 @@ net::task<> expect_bye(net::loop& here, link_compression own, codec::frame wrong
     BOOST_TEST_REQUIRE((!sent.empty() && sent.kind() == codec::frame_kind::bye), reason);
     const auto bye = codec::decode<codec::bye>(sent.payload(), {});
     BOOST_TEST((close_reason{bye.code} == close_reason::protocol_violation));
-    BOOST_TEST(bye.text.find(reason) != std::string::npos, bye.text);
+    BOOST_TEST(bye.text.contains(reason), bye.text);
     const std::exception_ptr end = co_await one.ended();
     BOOST_TEST(failure_as<session_closed>(end).has_value());
     BOOST_TEST(one.received_texts.empty());

@@ -154,8 +154,8 @@ BOOST_AUTO_TEST_CASE(a_node_of_another_cluster_is_refused_with_the_reason) {
     both.run();
     BOOST_TEST_REQUIRE(both.acceptor_end.has_value());
     BOOST_TEST((both.acceptor_end->why == close_reason::other_cluster));
-    BOOST_TEST(both.acceptor_end->what.find("expected the cluster \"coffee house\", found \"tea house\"") !=
-               std::string::npos);
+    BOOST_TEST(
+        both.acceptor_end->what.contains("expected the cluster \"coffee house\", found \"tea house\""));
     BOOST_TEST_REQUIRE(both.dialer_end.has_value());
     BOOST_TEST((both.dialer_end->why == close_reason::other_cluster));
     BOOST_TEST(!both.dialers_peer.has_value());
@@ -202,8 +202,7 @@ BOOST_AUTO_TEST_CASE(a_dialer_can_offer_a_fallback_secret_after_its_first_secret
     both.run();
     BOOST_TEST_REQUIRE(both.dialer_end.has_value());
     BOOST_TEST((both.dialer_end->why == close_reason::wrong_proof));
-    BOOST_TEST(both.dialer_end->what.find("node 2 does not accept the secret that node 1 used") !=
-               std::string::npos);
+    BOOST_TEST(both.dialer_end->what.contains("node 2 does not accept the secret that node 1 used"));
     meeting again;
     again.dialer_options = both.dialer_options;
     again.dialer_moment.secret = 1;
@@ -314,8 +313,7 @@ BOOST_AUTO_TEST_CASE(an_older_peer_is_told_to_upgrade) {
     handshake acceptor(handshake::side::acceptor, options, moment_of(2), nothing_known);
     const auto is_clear = [](const handshake_refused& refusal) {
         return refusal.reason() == close_reason::wire_version &&
-               std::string(refusal.what()).find("expected version 20, found 1 to 4: upgrade node 1") !=
-                   std::string::npos;
+               std::string(refusal.what()).contains("expected version 20, found 1 to 4: upgrade node 1");
     };
     BOOST_CHECK_EXCEPTION((void)acceptor.receive(codec::encode(older)), handshake_refused, is_clear);
 }
@@ -436,8 +434,7 @@ BOOST_AUTO_TEST_CASE(invalid_options_are_refused_and_the_error_names_the_option)
         try {
             options.validate();
         } catch (const std::system_error& e) {
-            return e.code() == errc::invalid_options &&
-                   std::string(e.what()).find(field) != std::string::npos;
+            return e.code() == errc::invalid_options && std::string(e.what()).contains(field);
         }
         return false;
     };

@@ -160,8 +160,8 @@ BOOST_AUTO_TEST_CASE(a_peer_with_another_secret_is_refused_and_listed_in_refusal
     BOOST_TEST(!one.is_linked(2));
     BOOST_TEST_REQUIRE(one->refusals().size() == 1U);
     BOOST_TEST(one->refusals()[0].node == 2U);
-    BOOST_TEST(one->refusals()[0].reason.find("same secret") != std::string::npos);
-    BOOST_TEST(two->targets()[0].failure.find("wrong proof") != std::string::npos, two->targets()[0].failure);
+    BOOST_TEST(one->refusals()[0].reason.contains("same secret"));
+    BOOST_TEST(two->targets()[0].failure.contains("wrong proof"), two->targets()[0].failure);
     BOOST_TEST(one.up == 0U);
     BOOST_TEST(two.up == 0U);
 }
@@ -174,7 +174,7 @@ BOOST_AUTO_TEST_CASE(a_peer_refused_by_the_mesh_handler_is_told_the_reason) {
     BOOST_TEST(here.run_until([&] { return one.is_running() && one->refusals().size() == 1U; }));
     BOOST_TEST(here.run_until([&] { return two.down > 0 && !two.is_linked(1); }));
     const std::string failure = two->targets()[0].failure;
-    BOOST_TEST(failure.find("one node too many") != std::string::npos, failure);
+    BOOST_TEST(failure.contains("one node too many"), failure);
     BOOST_TEST(one.up == 0U);
     // Node 2 is removed from refusals() once it has a session.
     one.unwanted = 0;
@@ -210,7 +210,7 @@ BOOST_AUTO_TEST_CASE(a_cut_link_stays_down_until_it_is_healed) {
     BOOST_TEST(!one.is_linked(2));
     BOOST_TEST(!two.is_linked(1));
     BOOST_TEST(one.down == 1U);
-    BOOST_TEST(two->targets()[0].failure.find("this link is cut") != std::string::npos);
+    BOOST_TEST(two->targets()[0].failure.contains("this link is cut"));
     one.call([&] { one->heal(2); });
     BOOST_TEST(here.run_until([&] { return one.is_linked(2) && two.is_linked(1); }));
 }

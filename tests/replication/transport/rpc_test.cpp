@@ -370,9 +370,8 @@ BOOST_FIXTURE_TEST_CASE(the_id_of_a_cancelled_call_is_in_use_until_its_handler_h
     two.machine().here().post([&] { calls.receive({}, link, codec::encode(codec::rpc_cancel{7})); });
     world.run_for(100ms);
     BOOST_CHECK_EXCEPTION(
-        calls.receive({}, link, request), std::system_error, [](const std::system_error& e) {
-            return std::string_view(e.what()).find("found 7 again") != std::string_view::npos;
-        });
+        calls.receive({}, link, request), std::system_error,
+        [](const std::system_error& e) { return std::string_view(e.what()).contains("found 7 again"); });
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -45,7 +45,7 @@ using net::testing::test_authority;
 using byte_string = std::vector<std::byte>;
 
 [[nodiscard]] bool contains(std::string_view text, std::string_view part) {
-    return text.find(part) != std::string_view::npos;
+    return text.contains(part);
 }
 
 [[nodiscard]] byte_string joined(std::initializer_list<std::span<const std::byte>> parts) {

@@ -50,7 +50,7 @@ void check_bye(const codec::frame& sent, close_reason reason, const std::string&
     BOOST_TEST_REQUIRE((sent.kind() == codec::frame_kind::bye));
     const auto told = codec::decode<codec::bye>(sent.payload(), {});
     BOOST_TEST(told.code == static_cast<std::uint16_t>(reason));
-    BOOST_TEST(told.text.find(text) != std::string::npos, told.text);
+    BOOST_TEST(told.text.contains(text), told.text);
 }
 
 /// A control frame overtakes queued bulk frames, but not frames that are already in the transport or in write().

@@ -241,13 +241,11 @@ BOOST_AUTO_TEST_CASE(a_comparison_is_printed_as_a_table_or_as_json) {
     const runs a(runs_needed, parse_runs(document, "a.json").front());
     const std::string table = print(a, slow_down(a, 1.1));
     BOOST_TEST(table.starts_with("6 runs of A, 6 of B\n"));
-    BOOST_TEST(
-        table.find("\np50 latency                 20.0 us      22.0 us  1.100  1.100 to 1.100  slower\n") !=
-        std::string::npos);
+    BOOST_TEST(table.contains(
+        "\np50 latency                 20.0 us      22.0 us  1.100  1.100 to 1.100  slower\n"));
     const std::string json = print(a, a, true);
-    BOOST_TEST(json.find(R"({"metric":"latency_us.p50","median_a":2E1,"median_b":2E1,"ratio":1E0,)"
-                         R"("verdict":"no difference found","ratio_min":1E0,"ratio_max":1E0})") !=
-               std::string::npos);
+    BOOST_TEST(json.contains(R"({"metric":"latency_us.p50","median_a":2E1,"median_b":2E1,"ratio":1E0,)"
+                             R"("verdict":"no difference found","ratio_min":1E0,"ratio_max":1E0})"));
     BOOST_TEST(json.ends_with(R"("summary":"No difference was found between A and B."})"
                               "\n"));
 }

@@ -106,7 +106,7 @@ BOOST_AUTO_TEST_CASE(invalid_requests_are_refused_with_a_reason) {
     BOOST_TEST(replies.at(0) == R"({"error":"expected a line with a JSON object, as phoenix-bench sends it, )"
                                 R"(found 'GET / HTTP/1.1'"})");
     for (const std::size_t incomplete : {std::size_t{1}, std::size_t{2}}) {
-        BOOST_TEST(replies.at(incomplete).find("use the same version on both machines") != std::string::npos,
+        BOOST_TEST(replies.at(incomplete).contains("use the same version on both machines"),
                    replies.at(incomplete));
     }
     BOOST_TEST(replies.at(3) == R"({"error":"this test has ended"})");

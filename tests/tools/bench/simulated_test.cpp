@@ -625,7 +625,7 @@ BOOST_AUTO_TEST_CASE(a_missing_link_or_a_dead_server_of_a_cluster_is_named) {
     sim::node& third = here.add_server();
     here.all().cut(second, third);
     std::string failure = here.failure_of(cluster_test(10));
-    BOOST_TEST(failure.find("no link to the server's node at") != std::string::npos, failure);
+    BOOST_TEST(failure.contains("no link to the server's node at"), failure);
     here.all().heal(second, third);
     here.all().run_for(5s);
     here.all().after(2s, [&] { here.all().kill(third); });
@@ -678,7 +678,7 @@ BOOST_AUTO_TEST_CASE(bench_waits_for_blocked_port) {
         wanted.objects = 100;
         const std::string failure = here.failure_of(wanted);
         BOOST_TEST(failure.starts_with("no progress for 15 s: no link to the server's node at"), failure);
-        BOOST_TEST(failure.find(":7802: check that no firewall") != std::string::npos, failure);
+        BOOST_TEST(failure.contains(":7802: check that no firewall"), failure);
     }
 }
 
@@ -691,7 +691,7 @@ BOOST_AUTO_TEST_CASE(frames_that_are_too_large_for_the_path_fail_a_test_without_
         wanted.bytes = 4000;
         wanted.objects = 10;
         const std::string failure = here.failure_of(wanted);
-        BOOST_TEST(failure.find("too large for the path") != std::string::npos, workload << ": " << failure);
+        BOOST_TEST(failure.contains("too large for the path"), workload << ": " << failure);
     }
 }
 
@@ -728,8 +728,7 @@ BOOST_AUTO_TEST_CASE(a_write_that_changes_nothing_fails_the_test) {
     const auto fails = [](const program& user, const plan& wanted, const std::string& which) {
         const std::string failure =
             lab(exact_network(), wanted.servers, user).failure_of(own_test(user, wanted));
-        BOOST_TEST(failure.find("but write " + which) != std::string::npos,
-                   wanted.workload << ": " << failure);
+        BOOST_TEST(failure.contains("but write " + which), wanted.workload << ": " << failure);
     };
     fails(counting_program<0>(), test_of("join"), "0 to object 0 has changed nothing");
     fails(counting_program<0>(), test_of("converge"), "0");
@@ -739,8 +738,8 @@ BOOST_AUTO_TEST_CASE(a_write_that_changes_nothing_fails_the_test) {
 
 BOOST_AUTO_TEST_CASE(a_client_with_another_type_is_refused) {
     const std::string failure = lab().failure_of(own_test(counting_program(), test_of("delta")));
-    BOOST_TEST(failure.find("expected a client with the type value<string> (") != std::string::npos, failure);
-    BOOST_TEST(failure.find("found counter (") != std::string::npos, failure);
+    BOOST_TEST(failure.contains("expected a client with the type value<string> ("), failure);
+    BOOST_TEST(failure.contains("found counter ("), failure);
 }
 
 BOOST_AUTO_TEST_CASE(lost_objects_are_repaired) {
@@ -770,7 +769,7 @@ BOOST_AUTO_TEST_CASE(a_second_client_is_told_that_the_server_is_busy) {
     };
     here.client().here().spawn(ask(here.server().address().with_port(port), &reply));
     BOOST_TEST(here.all().run_until([&] { return !reply.empty(); }, 5s));
-    BOOST_TEST(reply.find("the server is busy with a test of") != std::string::npos, reply);
+    BOOST_TEST(reply.contains("the server is busy with a test of"), reply);
 }
 
 // A client can exit before the server has cleaned up after its test, for example while the server syncs a disk.

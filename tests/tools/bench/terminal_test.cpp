@@ -41,8 +41,7 @@ BOOST_AUTO_TEST_CASE(the_total_replaces_the_progress_line) {
     shown.add(short_run(), first_second());
     BOOST_TEST(out.str().ends_with("\n  1.00 of 10.0 s"));
     shown.end(short_run());
-    BOOST_TEST(out.str().find("\n  1.00 of 10.0 s" + std::string(cleared) + "total ") != std::string::npos,
-               out.str());
+    BOOST_TEST(out.str().contains("\n  1.00 of 10.0 s" + std::string(cleared) + "total "), out.str());
 }
 
 BOOST_AUTO_TEST_CASE(a_loss_of_more_than_one_percent_is_stated_first) {
@@ -81,8 +80,8 @@ BOOST_AUTO_TEST_CASE(output_to_a_file_has_no_progress_line) {
         shown.add(short_run(), first_second());
         shown.end(short_run());
     }
-    BOOST_TEST(out.str().find('\r') == std::string::npos);
-    BOOST_TEST(out.str().find(" of 10.0 s") == std::string::npos);
+    BOOST_TEST(!out.str().contains('\r'));
+    BOOST_TEST(!out.str().contains(" of 10.0 s"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

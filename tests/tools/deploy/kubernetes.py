@@ -35,7 +35,7 @@ mount --mkdir -t tmpfs images /var/lib/containers
 base=$(buildah from scratch)
 buildah add $base base.tar /
 buildah config --env PATH=/usr/sbin:/usr/bin $base
-buildah commit $base debian:12-slim
+buildah commit $base debian:13-slim
 buildah config --entrypoint '["sleep", "infinity"]' --user 65535 $base
 buildah commit $base docker-archive:pause.tar:localhost/pause:1
 install -D -t built/programs phoenix-{peer,admin}
@@ -306,7 +306,7 @@ def show_state(machine):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     for name in ("peer", "admin"):
-        parser.add_argument(name, type=Path, help=f"the program phoenix-{name}, built on Debian 12")
+        parser.add_argument(name, type=Path, help=f"the program phoenix-{name}, linked with -static-libstdc++")
     parser.add_argument("--root", type=Path, help="a folder that keeps the Debian root and the images for further runs")
     given = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="phoenix-kubernetes-") as folder:

@@ -175,9 +175,7 @@ struct site {
         return std::exchange(client.received, {});
     }
 
-    [[nodiscard]] bool has_logged(std::string_view words) const {
-        return log.find(words) != std::string::npos;
-    }
+    [[nodiscard]] bool has_logged(std::string_view words) const { return log.contains(words); }
 
     std::string log;
     bench peer;

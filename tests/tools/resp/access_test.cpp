@@ -60,7 +60,7 @@ BOOST_AUTO_TEST_CASE(a_login_needs_one_of_the_passwords_and_no_other_name_than_d
     BOOST_TEST(ask({"PING"}) == no_login);
     BOOST_TEST(ask({"AUTH", "second"}) == ok);
     BOOST_TEST(ask({"AUTH", "default", "sesame"}) == ok);
-    BOOST_TEST(ask({"INFO", "stats"}).find("phoenix_failed_logins:6\r\n") != std::string::npos);
+    BOOST_TEST(ask({"INFO", "stats"}).contains("phoenix_failed_logins:6\r\n"));
 }
 
 BOOST_AUTO_TEST_CASE(a_client_that_expects_a_password_or_a_user_learns_that_there_is_none) {
@@ -81,7 +81,7 @@ BOOST_AUTO_TEST_CASE(no_diagnostic_shows_a_password) {
         {"INFO"}};
     for (const std::vector<std::string_view>& each : requests) {
         const std::string reply = ask(each);
-        BOOST_TEST(reply.find("sesame") == std::string::npos, reply);
+        BOOST_TEST(!reply.contains("sesame"), reply);
     }
 }
 

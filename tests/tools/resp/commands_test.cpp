@@ -300,8 +300,7 @@ BOOST_AUTO_TEST_CASE(connection_commands_reply_as_in_redis) {
     BOOST_TEST(run({"CLIENT", "GETNAME"}) == "$3\r\nann\r\n");
     BOOST_TEST(run({"CLIENT", "SETINFO", "LIB-NAME", "py"}) == ok);
     BOOST_TEST(run({"CLIENT", "ID"}) == ":1\r\n");
-    BOOST_TEST(run({"CLIENT", "LIST"}).find("name=ann age=0 idle=0 db=0 sub=0 psub=0 ssub=0 multi=-1 ") !=
-               std::string::npos);
+    BOOST_TEST(run({"CLIENT", "LIST"}).contains("name=ann age=0 idle=0 db=0 sub=0 psub=0 ssub=0 multi=-1 "));
     BOOST_TEST(run({"CLIENT", "ID", "x"}) == count_error("client|id"));
     BOOST_TEST(run({"CLIENT", "PAUSE"}) == "-ERR unknown subcommand 'PAUSE'. Try CLIENT HELP.\r\n");
     BOOST_TEST(run({"QUIT"}) == ok);
@@ -331,7 +330,7 @@ BOOST_AUTO_TEST_CASE(phoenix_lag_describes_each_peer_in_numbers_and_in_words) {
     for (const char* const part :
          {"converged\r\n:0\r\n", "changes_behind\r\n:12\r\n", "behind_us\r\n:3456000\r\n",
           "\r\nnode 2 is 12 changes and 3.4 s behind (unreachable)\r\n"}) {
-        BOOST_TEST(said.find(part) != std::string::npos, said);
+        BOOST_TEST(said.contains(part), said);
     }
     BOOST_TEST(run({"PHOENIX.UPDATES", "-1"}) == "-ERR expected a count of 0 or more, found -1\r\n");
 }
@@ -346,8 +345,8 @@ BOOST_AUTO_TEST_CASE(command_and_config_describe_the_server) {
     BOOST_TEST(run({"CONFIG", "GET", "sav*"}) == "*2\r\n$4\r\nsave\r\n$0\r\n\r\n");
     BOOST_TEST(run({"CONFIG", "SET", "save", ""}).starts_with("-ERR expected CONFIG SET maxmemory <size>"));
     BOOST_TEST(run({"CONFIG", "REWRITE"}) == "-ERR unknown subcommand 'REWRITE'. Try CONFIG HELP.\r\n");
-    BOOST_TEST(run({"INFO", "server"}).find("redis_version:") != std::string::npos);
-    BOOST_TEST(run({"INFO", "server"}).find("\r\nos:Linux ") != std::string::npos);
+    BOOST_TEST(run({"INFO", "server"}).contains("redis_version:"));
+    BOOST_TEST(run({"INFO", "server"}).contains("\r\nos:Linux "));
     BOOST_TEST(run({"INFO", "server"}).find("# Clients") == std::string::npos);
 }
 
@@ -404,7 +403,7 @@ BOOST_AUTO_TEST_CASE(phoenix_link_accepts_only_ids_of_known_peers) {
     run({"HELLO", "3"});
     const std::string status = run({"PHOENIX.STATUS"});
     BOOST_TEST(status.starts_with("%38\r\n$2\r\nid\r\n:1\r\n"));
-    BOOST_TEST(status.find("$12\r\nhidden_slots\r\n:0\r\n") != std::string::npos);
+    BOOST_TEST(status.contains("$12\r\nhidden_slots\r\n:0\r\n"));
 }
 
 BOOST_AUTO_TEST_CASE(phoenix_turns_reports_no_turns_without_a_measurement) {
@@ -437,17 +436,15 @@ BOOST_AUTO_TEST_CASE(phoenix_peer_adds_and_removes_addresses) {
 BOOST_AUTO_TEST_CASE(info_explains_why_peers_are_not_linked) {
     bench run;
     const std::string info = run({"INFO", "replication"});
-    BOOST_TEST(info.find("\r\nphoenix_targets:2\r\n") != std::string::npos, info);
+    BOOST_TEST(info.contains("\r\nphoenix_targets:2\r\n"), info);
     BOOST_TEST(
-        info.find(
-            "\r\nphoenix_unlinked0:name=peers:7001,address=10.0.0.3:7001,peer=0,reason=refused:  no\r\n") !=
-            std::string::npos,
+        info.contains(
+            "\r\nphoenix_unlinked0:name=peers:7001,address=10.0.0.3:7001,peer=0,reason=refused:  no\r\n"),
         info);
-    BOOST_TEST(
-        info.find("\r\nphoenix_refused_peer0:peer=4,address=10.0.0.4:5000,at=12,reason=clocks; by:1 h\r\n") !=
-            std::string::npos,
-        info);
-    BOOST_TEST(info.find("phoenix_unlinked1") == std::string::npos, info);
+    BOOST_TEST(info.contains(
+                   "\r\nphoenix_refused_peer0:peer=4,address=10.0.0.4:5000,at=12,reason=clocks; by:1 h\r\n"),
+               info);
+    BOOST_TEST(!info.contains("phoenix_unlinked1"), info);
 }
 
 BOOST_AUTO_TEST_CASE(a_wrong_number_of_arguments_is_refused) {
@@ -556,13 +553,13 @@ BOOST_AUTO_TEST_CASE(trap_ready_while_empty) {
     BOOST_TEST(run({"CLIENT", "SETNAME", "ann"}) == ok);
     BOOST_TEST(run({"HELLO", "2"}).starts_with("*14\r\n"));
     BOOST_TEST(run({"PHOENIX.STATUS"}).starts_with("*"));
-    BOOST_TEST(run({"INFO", "persistence"}).find("\r\nloading:1\r\n") != std::string::npos);
+    BOOST_TEST(run({"INFO", "persistence"}).contains("\r\nloading:1\r\n"));
     BOOST_TEST(run({"MULTI"}) == ok);
     BOOST_TEST(run({"SET", "a", "1"}) == loading);
     BOOST_TEST(run({"EXEC"}).starts_with("-EXECABORT "));
     run.around.loads = false;
     BOOST_TEST(run({"PING"}) == "+PONG\r\n");
-    BOOST_TEST(run({"INFO", "persistence"}).find("\r\nloading:0\r\n") != std::string::npos);
+    BOOST_TEST(run({"INFO", "persistence"}).contains("\r\nloading:0\r\n"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

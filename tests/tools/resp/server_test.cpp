@@ -482,9 +482,9 @@ net::task<> fetches_all_keys(net::scope& children, bench* first, bench* second) 
     std::string reply = co_await ask(client, "PHOENIX.SYNC 1\r\n");
     BOOST_TEST(reply.starts_with("-ERR expected a link to node 1, found none"), reply);
     reply = co_await ask(client, "MULTI\r\nPHOENIX.SYNC 1\r\nEXEC\r\nPING\r\n", "+PONG\r\n");
-    BOOST_TEST(reply.find("not allowed inside MULTI") != std::string::npos, reply);
+    BOOST_TEST(reply.contains("not allowed inside MULTI"), reply);
     reply = co_await ask(client, "PHOENIX.STATUS\r\nPING\r\n", "+PONG\r\n");
-    BOOST_TEST(reply.find("converged_ratio\r\n$1\r\n1\r\n") != std::string::npos, reply);
+    BOOST_TEST(reply.contains("converged_ratio\r\n$1\r\n1\r\n"), reply);
 
     first->self.admin().dial(second->self.local_endpoint().value().to_string());
     co_await ask(client, "PHOENIX.REACH " + token + " 0\r\n");
@@ -519,7 +519,7 @@ net::task<> lists_its_writes(bench& here) {
     const std::size_t older = said.find(":2\r\n$7\r\ncommand\r\n$4\r\nincr\r\n$3\r\nkey\r\n$1\r\na\r\n");
     BOOST_TEST(older != std::string::npos, said);
     BOOST_TEST(said.find(":3\r\n$7\r\ncommand\r\n$4\r\nsadd\r\n$3\r\nkey\r\n$1\r\nb\r\n") < older, said);
-    BOOST_TEST(said.find("old") == std::string::npos, said);
+    BOOST_TEST(!said.contains("old"), said);
 }
 
 net::task<> send_all(net::stream& peer, std::string_view text) {

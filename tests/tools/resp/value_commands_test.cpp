@@ -118,9 +118,9 @@ BOOST_AUTO_TEST_CASE(writes_that_would_lose_concurrent_updates_are_refused_with_
     const std::vector<std::vector<std::string_view>> requests{{"SET", "a", "2", "IFEQ", "1"},
                                                               {"DELEX", "a", "IFEQ", "1"}};
     for (const auto& each : requests) {
-        BOOST_TEST(run(each).find("--consensus-prefix") != std::string::npos, each[0]);
+        BOOST_TEST(run(each).contains("--consensus-prefix"), each[0]);
     }
-    BOOST_TEST(run({"SDIFFSTORE", "a", "a", "b"}).find("use another destination") != std::string::npos);
+    BOOST_TEST(run({"SDIFFSTORE", "a", "a", "b"}).contains("use another destination"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -71,9 +71,7 @@ std::vector<value_edit> additions() {
     return {[](auto& value) { BOOST_TEST(value.count(1)); }, [](auto& value) { value.add_member("tea"); },
             [](auto& value) { value.set_field("cups", "two", {1, 0}); },
             [](auto& value) { BOOST_TEST(value.count_field("cups", 2)); },
-            [](auto& value) {
-                value.rewrite_string("tea", {1, 0});
-            }};
+            [](auto& value) { value.rewrite_string("tea", {1, 0}); }};
 }
 
 } // namespace

@@ -606,12 +606,11 @@ BOOST_AUTO_TEST_CASE(unknown_slots_and_malformed_deadlines_are_refused_with_a_cl
         return std::string("taken");
     };
     const std::string slot = refusal({1, 1, 1, 1, 1, 0, 0, 64, 0});
-    BOOST_TEST(slot.find("found field 7, which a later release may know") != std::string::npos, slot);
+    BOOST_TEST(slot.contains("found field 7, which a later release may know"), slot);
     // An empty slot must be left out of the encoding, and so must the deadline "never" of a string.
-    BOOST_TEST(refusal({1, 1, 1, 1, 1, 0, 0, 32, 0}).find("a field that is not empty") != std::string::npos);
+    BOOST_TEST(refusal({1, 1, 1, 1, 1, 0, 0, 32, 0}).contains("a field that is not empty"));
     BOOST_TEST(refusal({1, 1, 1, 1, 1, 0, 0, 1, 1, 0, 1, 5, 1, 0, 9}) == "taken");
-    BOOST_TEST(refusal({1, 1, 1, 1, 1, 0, 0, 1, 1, 0, 1, 5, 1, 0, 0}).find("a string with a deadline") !=
-               std::string::npos);
+    BOOST_TEST(refusal({1, 1, 1, 1, 1, 0, 0, 1, 1, 0, 1, 5, 1, 0, 0}).contains("a string with a deadline"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -155,9 +155,8 @@ net::task<> drive_redis(client_run* test) {
         failure = std::current_exception();
     }
     // The test ends by being cancelled, so the deletion of its keys must be shielded from cancellation.
-    const bool has_keys = std::ranges::any_of(test->wanted.commands, [](const std::string& each) {
-        return each.find("__key__") != std::string::npos;
-    });
+    const bool has_keys = std::ranges::any_of(
+        test->wanted.commands, [](const std::string& each) { return each.contains("__key__"); });
     if (has_keys) {
         net::event cancelled;
         co_await net::shielded(clean_up(&run), cancelled);

@@ -50,7 +50,7 @@ request_text::request_text(const std::string& command, std::uint64_t data_bytes)
     for (std::string& each : words) {
         if (each == "__key__") {
             each = key;
-        } else if (each.find("__key__") != std::string::npos) {
+        } else if (each.contains("__key__")) {
             throw std::runtime_error(
                 "--command: expected __key__ as a whole argument, since only such keys are "
                 "deleted after the test, found '" +

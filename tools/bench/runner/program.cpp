@@ -185,7 +185,7 @@ int run_command(const program& self, const command& wanted) {
 } // namespace
 
 bool program::has(std::string_view name) const noexcept {
-    return std::ranges::find(workloads, name, &workload::name) != workloads.end();
+    return std::ranges::contains(workloads, name, &workload::name);
 }
 
 const workload& program::find(std::string_view name) const {

@@ -83,7 +83,7 @@ std::string random_token(net::loop& here) {
 std::string readable(const net::endpoint& client) {
     std::string text = client.to_string();
     constexpr std::string_view mapped = "[::ffff:";
-    if (text.starts_with(mapped) && text.find('.') != std::string::npos) {
+    if (text.starts_with(mapped) && text.contains('.')) {
         text.erase(text.find(']'), 1).erase(0, mapped.size());
     }
     return text;

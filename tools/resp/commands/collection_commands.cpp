@@ -441,7 +441,7 @@ void run_combine(call& c) {
 
 void run_combine_and_store(call& c) {
     const key_list keys = c.arguments.subspan(2);
-    if (std::ranges::find(keys, c[1]) != keys.end()) {
+    if (std::ranges::contains(keys, c[1])) {
         refuse("ERR storing into one of the source sets would undo the concurrent removals of other "
                "peers: use "
                "another destination, SADD or SREM");

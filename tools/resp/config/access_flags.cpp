@@ -63,7 +63,7 @@ constexpr std::size_t credentials_bytes_max = 16UL * 1024 * 1024;
 /// An empty password is most likely a variable that was not set. A longer one would not fit into AUTH.
 void check_password(std::string_view flag, const std::string& password) {
     if (password.empty() || password.size() > anonymous_request_limits.bulk_bytes_max ||
-        password.find('\n') != std::string::npos) {
+        password.contains('\n')) {
         throw std::runtime_error(fmt::format("{}: expected a password of one line, with 1 to {} bytes", flag,
                                              anonymous_request_limits.bulk_bytes_max));
     }
@@ -181,8 +181,7 @@ void access_flags::apply_addresses(replication::flag_set& flags, port_options& p
             ports.tls.push_back(*address);
         }
         for (const net::endpoint& each : ports.plain) {
-            if (port && each.is_ip() &&
-                std::ranges::find(ports.tls, each.with_port(*port)) == ports.tls.end()) {
+            if (port && each.is_ip() && !std::ranges::contains(ports.tls, each.with_port(*port))) {
                 ports.tls.push_back(each.with_port(*port));
             }
         }

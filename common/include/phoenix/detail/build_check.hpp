@@ -3,6 +3,9 @@
 
 #include <phoenix/detail/file_facts.hpp>
 
+#if __cplusplus < 202302L
+#error "phoenix: its headers need C++23, so compile this file with -std=c++23"
+#endif
 #if !defined(__cpp_rtti)
 #error "phoenix: its headers need RTTI, so compile this file with -frtti"
 #endif

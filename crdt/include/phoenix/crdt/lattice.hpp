@@ -184,9 +184,6 @@ template <decomposable T>
     }
 }
 
-// The next two functions have explicit instantiations. They must not be constrained: clang 19 puts a constraint into
-// the name of the symbol, and g++ 12 does not.
-
 /// Writes the digest of a state in canonical bytes.
 template <class T>
 [[gnu::cold]] void encode_digest(byte_writer& out, const T& value, std::uint64_t seed) {

@@ -6,8 +6,6 @@
 //       };
 //       co_return co_await offload(check);
 //   }
-//
-// Give the lambda a name, as above: g++ 12 destroys a lambda twice if it is written inside a co_await expression.
 #pragma once
 
 #include <phoenix/net/detail/as_task.hpp>

@@ -124,8 +124,6 @@ public:
         }
         if constexpr (foreign_awaitable<T>) {
             return foreign_awaiter<T>(std::forward<T>(work));
-        } else if constexpr (copies_awaiters && plain_awaiter<T> && !has_awaiter<T>) {
-            return awaiter_reference<std::remove_reference_t<T>>(work);
         } else {
             static_assert(plain_awaiter<T> || has_awaiter<T> || has_free_awaiter<T>,
                           "a task cannot await this type. If its operator co_await is in another namespace "

@@ -182,7 +182,7 @@ std::vector<plan_setting> read_plan(const std::string& path) {
         }
         try {
             const plan_setting found = parse_setting(section, line);
-            if (std::ranges::find(all, found.name, &plan_setting::name) != all.end()) {
+            if (std::ranges::contains(all, found.name, &plan_setting::name)) {
                 refuse(found, "each setting only once");
             }
             plan tried;

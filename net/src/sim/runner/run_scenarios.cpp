@@ -349,7 +349,7 @@ int run_scenarios(int count, char** arguments, const std::vector<scenario>& all)
     app.add_option("--scenario", asked.scenario, "the scenario to run")
         ->capture_default_str()
         ->check([&](const std::string& name) {
-            return std::ranges::find(all, name, &scenario::name) != all.end()
+            return std::ranges::contains(all, name, &scenario::name)
                        ? std::string()
                        : fmt::format("there is no scenario \"{}\"; there are:{}", name, names);
         });

@@ -94,9 +94,8 @@ void apply_client_operation(object_store& objects, object<T>& target, const code
     if (!is_removal<value>(operation)) {
         objects.check_memory();
     }
-    target.shrink(exact_change{[&](value& state, const crdt::replica_id& here) {
-        return state.apply(here, operation);
-    }});
+    target.shrink(exact_change{
+        [&](value& state, const crdt::replica_id& here) { return state.apply(here, operation); }});
 }
 
 template <class T, class PreviousOperation>

@@ -273,10 +273,6 @@ private:
     template <class Change>
     [[nodiscard]] net::task<result<acknowledgements>> write(Change&& change, const call_options& options,
                                                             bool may_add_data) {
-        static_assert(
-            std::is_lvalue_reference_v<Change> || std::is_trivially_destructible_v<Change>,
-            "g++ 12.2 destroys a lambda's captures twice if the lambda is in the same expression as "
-            "co_await: capture by reference, or give the lambda a name first");
         detail::expect_no_token(options, "updating an object");
         // The write cannot wait for the directory, since `change` may refer to variables that end with this call.
         try {

@@ -59,7 +59,7 @@ public:
     /// errc::invalid_options if the name is invalid or in use.
     template <class Request, class Reply, class Handler>
     subscription serve(const rpc_method<Request, Reply>& method, Handler handler) {
-        // The handler's type is erased, since g++ 12 warns about a coroutine in a header that holds a local lambda.
+        // The handler's type is erased, so that handlers with equal signatures share one coroutine.
         const std::function erased = [shared = std::make_shared<Handler>(std::move(handler))](
                                          [[maybe_unused]] const node_id& caller, Request& request) {
             if constexpr (std::is_invocable_v<Handler&, node_id, Request>) {

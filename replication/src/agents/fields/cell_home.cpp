@@ -58,7 +58,7 @@ std::vector<cell_home> cell_home::all_of(field_context& context,
     std::vector<cell_home> homes;
     for (const field_definition* const field : fields) {
         keyspace* const space = context.spaces[field->index];
-        if (field->has_cells() && std::ranges::find(homes, space, &cell_home::space) == homes.end()) {
+        if (field->has_cells() && !std::ranges::contains(homes, space, &cell_home::space)) {
             for (std::uint32_t shard = 0; shard < (space != nullptr ? space->options().shards : 1); ++shard) {
                 homes.emplace_back(context, space, shard);
             }

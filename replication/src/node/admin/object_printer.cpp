@@ -252,16 +252,11 @@ std::string object_printer::describe_value(const stored_object& object) const {
                        json_of(item.key), item.revision.value, ttl, json_of(item.value));
 }
 
-[[nodiscard]] net::task<admin_reply> run_printer(node* source, objects_command command, command_output* out) {
-    object_printer printer(*source, std::move(command), *out);
-    co_return co_await printer.run();
-}
-
 } // namespace
 
-// This is no coroutine, since g++ 12 warns if the frame of a public one holds a type of an anonymous namespace.
 net::task<admin_reply> print_objects(node& source, objects_command command, command_output& out) {
-    return run_printer(&source, std::move(command), &out);
+    object_printer printer(source, std::move(command), out);
+    co_return co_await printer.run();
 }
 
 net::task<std::uint64_t> print_keys(raft::kv source, objects_command command, command_output& out) {

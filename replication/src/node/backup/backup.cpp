@@ -195,7 +195,7 @@ net::task<> backup_run::omit_unopened(std::vector<std::string> spaces, std::vect
     groups.insert(groups.end(), core_.backups().skipped_groups.begin(), core_.backups().skipped_groups.end());
     // Adds the name, so that each is reported once.
     const auto is_new = [](std::vector<std::string>& known, const std::string& name) {
-        if (std::ranges::find(known, name) != known.end()) {
+        if (std::ranges::contains(known, name)) {
             return false;
         }
         known.push_back(name);

@@ -297,7 +297,7 @@ void client_impl::expect_followed(const object_type& type, const std::string& ke
     const auto is_prefix = [&](const std::string& each) {
         return key.starts_with(each);
     };
-    if (!options_.keyspace.empty() && std::ranges::find(options_.keys, key) == options_.keys.end() &&
+    if (!options_.keyspace.empty() && !std::ranges::contains(options_.keys, key) &&
         std::ranges::none_of(options_.prefixes, is_prefix)) {
         throw_error(
             errc::invalid_request,
@@ -365,10 +365,7 @@ net::task<> client_impl::compare() {
         .objects =
             [this](const auto& request) { return ask_member<codec::object_copies>(objects_method, request); },
         .frame_bytes_max = frames_.frame_bytes_max,
-        .changed =
-            [this] {
-                copy_changed();
-            }};
+        .changed = [this] { copy_changed(); }};
     copy_repair repair(copy_, repair_key_of(options_.cluster, options_.secret), options_.repair,
                        link_->peer().capabilities.types, member);
     repair_ = &repair;

@@ -139,7 +139,7 @@ configuration configuration::read(crdt::byte_reader& in) {
 }
 
 bool configuration::contains(const std::vector<member>& among, const member_id& id) noexcept {
-    return std::ranges::find(among, id, &member::id) != among.end();
+    return std::ranges::contains(among, id, &member::id);
 }
 
 } // namespace phoenix::replication::raft

@@ -617,7 +617,7 @@ void consensus::receive(net::monotonic_time now, const message& from, const vote
     if (from.term != expected || role_ != asked_as || !log_.members().has(from.from)) {
         return;
     }
-    if (std::ranges::find(votes_, from.from, &received_vote::from) == votes_.end()) {
+    if (!std::ranges::contains(votes_, from.from, &received_vote::from)) {
         votes_.push_back({from.from, reply.is_granted});
     }
     if (!reply.is_granted) {

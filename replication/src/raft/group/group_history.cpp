@@ -19,7 +19,7 @@ namespace {
 [[nodiscard]] std::vector<std::string> describe_change(const configuration& before,
                                                        const configuration& after) {
     const auto lists = [](const std::vector<member>& list, const member& wanted) {
-        return std::ranges::find(list, wanted.id, &member::id) != list.end();
+        return std::ranges::contains(list, wanted.id, &member::id);
     };
     const auto has_node = [](const configuration& in, const member& of) {
         return find_node(in.voters, of.id.node) != nullptr || find_node(in.learners, of.id.node) != nullptr;

@@ -180,8 +180,7 @@ bool hosted_group::can_submit() const noexcept {
     const bool is_joining =
         own != members.learners.end()
             ? own->is_joining
-            : members.is_joint() && std::ranges::find(members.old_voters, core_->self(), &member::id) ==
-                                        members.old_voters.end();
+            : members.is_joint() && !std::ranges::contains(members.old_voters, core_->self(), &member::id);
     return core_->leader() && members.has(core_->self()) && (!is_joining || core_->leading() != nullptr);
 }
 

@@ -106,8 +106,7 @@ struct step_writer {
     entries.reserve(all.size());
     for (const codec::raft_entry& from : all) {
         const std::span<const std::byte> data(end, from.data.size());
-        // Not ranges::copy, which copies single bytes in g++ 12.
-        end = std::copy(from.data.begin(), from.data.end(), end);
+        end = std::ranges::copy(from.data, end).out;
         entries.push_back({term(from.term), std::chrono::microseconds(from.time), entry_kind{from.kind},
                            data.empty() ? shared_bytes() : shared_bytes(copy, data)});
     }

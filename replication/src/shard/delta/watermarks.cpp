@@ -36,7 +36,7 @@ void add_tombstones(std::unique_ptr<unpacked_object>& sum, const unpacked_object
     // A closed entry also stands for the earlier incarnations of its node, but a state must name each of them.
     for (const batch_vector::entry& each : mark.batches) {
         const crdt::dot_vector::entry closed{each.replica, crdt::dot_vector::closed};
-        if (mark.dots.is_closed(each.replica) && std::ranges::find(mark.dots, closed) == mark.dots.end()) {
+        if (mark.dots.is_closed(each.replica) && !std::ranges::contains(mark.dots, closed)) {
             crdt::dot_vector earlier;
             earlier.advance(closed.replica, closed.counter);
             add(earlier);
@@ -232,7 +232,7 @@ void watermarks::end_transfer(bool is_complete) {
 // --- Kept watermarks.
 
 bool watermarks::can_resume(const crdt::replica_id& sender) const noexcept {
-    return std::ranges::find(kept_, sender, &kept_mark::sender) != kept_.end();
+    return std::ranges::contains(kept_, sender, &kept_mark::sender);
 }
 
 void watermarks::keep(const watermark& mark, const std::function<bool(const stored_object&)>& keeps) {

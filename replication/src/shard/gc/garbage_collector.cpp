@@ -20,10 +20,7 @@ garbage_collector::garbage_collector(const context& given, const gc_options& opt
             .ticked = given.ticked,
             .may_run = [this] { return is_open() && !is_closed_; },
             .request_tick = [this] { request_tick(); },
-            .report_failure =
-                [this](std::exception_ptr failure) {
-                    failure_ = std::move(failure);
-                }},
+            .report_failure = [this](std::exception_ptr failure) { failure_ = std::move(failure); }},
       census_(given.loop, objects_, delta_, options_, given.memory_max, given.objects_share),
       closings_(delta_, barriers_, options_, given.ticked),
       forgetter_(forgetting_, objects_, delta_, barriers_, nullptr, census_, options_, given.is_copying),

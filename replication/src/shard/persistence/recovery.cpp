@@ -330,8 +330,7 @@ void recovery::expect_own(const journal_owner& before) const {
 
 [[gnu::cold]] void recovery::expect_known_types(const restored_copy& copy) const {
     for (const std::uint64_t type : copy.objects.skipped_types()) {
-        if (copy.objects.types().find(type) == nullptr &&
-            std::ranges::find(copy.former_types, type) != copy.former_types.end()) {
+        if (copy.objects.types().find(type) == nullptr && std::ranges::contains(copy.former_types, type)) {
             throw_error(
                 errc::unknown_type,
                 fmt::format("reading {}: it contains changes of {}, which this program has "

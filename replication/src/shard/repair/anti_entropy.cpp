@@ -70,25 +70,15 @@ anti_entropy::anti_entropy(net::loop& owner, object_store& objects, ack_exchange
                            std::size_t admin_bytes_max)
     : objects_(objects), others_(others), options_(options), frames_(frames), key_(key.begin(), key.end()),
       full_index_(std::make_shared<shared_index>(owner, objects, key, options.method)),
-      context_{owner,
-               objects,
-               others.others(),
-               history,
-               calls,
-               limits_of_answers(frames),
-               [this] {
-                   wake_now();
-               }},
+      context_(owner, objects, others.others(), history, calls, limits_of_answers(frames),
+               [this] { wake_now(); }),
       admin_states_(admin_bytes_max), serving_merkle_(serve<codec::merkle_request>(merkle_method)),
       serving_objects_(serve<codec::object_request>(objects_method)),
       host_{.loop = owner,
             .ticked = changed_,
             .may_run = [] { return true; },
             .request_tick = context_.request_tick,
-            .report_failure =
-                [this](std::exception_ptr failure) {
-                    failure_ = std::move(failure);
-                }} {
+            .report_failure = [this](std::exception_ptr failure) { failure_ = std::move(failure); }} {
     options_.validate();
 }
 

@@ -259,7 +259,7 @@ auto state_index::with_audit(const stored_object& object, budget& left, Work wor
     const auto result = work();
     left.spend(audit.writes * bytes_a_write);
     if (audit.has_failed && wrong_joins_.size() < reported_max &&
-        std::ranges::find(wrong_joins_, object.key()) == wrong_joins_.end()) {
+        !std::ranges::contains(wrong_joins_, object.key())) {
         wrong_joins_.emplace_back(object.key());
     }
     return result;

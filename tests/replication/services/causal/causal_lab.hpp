@@ -66,7 +66,7 @@ public:
 private:
     /// Returns false if the word is known already.
     [[nodiscard]] bool learn(const std::string& word) {
-        const bool is_new = std::ranges::find(words_, word) == words_.end();
+        const bool is_new = !std::ranges::contains(words_, word);
         if (is_new) {
             words_.push_back(word);
         }

@@ -303,7 +303,7 @@ BOOST_AUTO_TEST_CASE(an_operation_and_a_state_may_be_as_large_as_any_value) {
     // The next state is too large, so the log keeps the operations.
     here.bob.say(std::string(limit, 'y'));
     here.await([&] { return !here.ann.service->status().failure.empty(); });
-    BOOST_TEST(here.ann.service->status().failure.find("object_bytes_max") != std::string::npos);
+    BOOST_TEST(here.ann.service->status().failure.contains("object_bytes_max"));
     BOOST_TEST(log_of(here.ann).entries().size() == 1U);
 }
 
@@ -390,8 +390,8 @@ BOOST_AUTO_TEST_CASE(nodes_that_missed_truncated_operations_merge_the_state_and_
     here.heal();
     here.await([&] { return here.bob.service->delivered() == here.cat.service->delivered(); });
     BOOST_TEST(here.cat.heard.starts_with("alone c0 "));
-    BOOST_TEST(here.cat.heard.find("[1] [2] ") != std::string::npos);
-    BOOST_TEST(here.bob.heard.find("[alone] ") != std::string::npos);
+    BOOST_TEST(here.cat.heard.contains("[1] [2] "));
+    BOOST_TEST(here.bob.heard.contains("[alone] "));
 }
 
 BOOST_AUTO_TEST_CASE(without_a_checkpoint_the_log_loses_nothing_and_refuses_operations) {
@@ -697,7 +697,7 @@ BOOST_AUTO_TEST_CASE(a_whole_cluster_restarts_from_its_disks) {
     here.settle();
     for (const speaker& each : here.speakers) {
         BOOST_TEST(each.heard.find("old") < each.heard.find("durable"));
-        BOOST_TEST(each.heard.find("durable") != std::string::npos);
+        BOOST_TEST(each.heard.contains("durable"));
     }
     BOOST_TEST(here.cat.heard == "[old] durable ");
 }

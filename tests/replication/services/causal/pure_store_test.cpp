@@ -189,7 +189,7 @@ BOOST_FIXTURE_TEST_CASE(operations_and_states_of_other_types_are_errors, two_sho
     }
     here.restart(ann);
     here.settle();
-    BOOST_TEST(anns->service().status().failure.find("merge_state() failed") != std::string::npos);
+    BOOST_TEST(anns->service().status().failure.contains("merge_state() failed"));
 }
 
 BOOST_AUTO_TEST_CASE(a_later_release_may_append_a_type) {
@@ -223,7 +223,7 @@ BOOST_FIXTURE_TEST_CASE(the_metrics_show_the_counters_and_the_buffers, two_shops
     for (const char* const line : {"phoenix_causal_operations_total{event=\"published\"} 1\n",
                                    "phoenix_causal_buffered_operations{buffer=\"log\"} 1\n",
                                    "phoenix_causal_stability_blocker_id 2\n"}) {
-        BOOST_TEST(text.find(line) != std::string::npos, line);
+        BOOST_TEST(text.contains(line), line);
     }
 }
 

@@ -211,7 +211,7 @@ BOOST_AUTO_TEST_CASE(a_transfer_without_acknowledgements_ends_the_link) {
     BOOST_TEST(bench.failures().empty());
     bench.pass(options.stall_max);
     BOOST_TEST_REQUIRE(!bench.failures().empty());
-    BOOST_TEST(bench.failures()[0].find("acknowledged nothing in time") != std::string::npos);
+    BOOST_TEST(bench.failures()[0].contains("acknowledged nothing in time"));
 }
 
 BOOST_AUTO_TEST_CASE(a_link_fails_only_if_no_part_of_a_batch_arrives_in_time) {

@@ -48,7 +48,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_skipped_changes_sends_no_transfer_even_if_no_ot
     bench.pass(15s);
     BOOST_TEST(!has_first_basket(bench, 1));
     BOOST_TEST_REQUIRE(bench.logged().size() == 1U);
-    BOOST_TEST(bench.logged()[0].find("has skipped some objects or changes") != std::string::npos);
+    BOOST_TEST(bench.logged()[0].contains("has skipped some objects or changes"));
 }
 
 BOOST_AUTO_TEST_CASE(a_node_that_skipped_changes_does_not_transfer_its_state_if_a_complete_node_can) {

@@ -788,8 +788,7 @@ BOOST_AUTO_TEST_CASE(the_error_for_an_invalid_option_names_the_option) {
         try {
             options.validate();
         } catch (const std::system_error& e) {
-            return e.code() == errc::invalid_options &&
-                   std::string(e.what()).find(field) != std::string::npos;
+            return e.code() == errc::invalid_options && std::string(e.what()).contains(field);
         }
         return false;
     };

@@ -306,9 +306,8 @@ BOOST_AUTO_TEST_CASE(an_object_that_the_sender_omits_is_not_swept) {
     bench.exchange(0, 1);
     bench.take(0, "removed", "tea");
     bench.forget(0);
-    bench.machine(0).set_corruption_check({{}, [](const stored_object& each) {
-                                               return each.key() == "damaged";
-                                           }});
+    bench.machine(0).set_corruption_check(
+        {{}, [](const stored_object& each) { return each.key() == "damaged"; }});
     bench.exchange(0, 1);
     BOOST_TEST(bench.set(1, "damaged").contains("tea"));
     BOOST_TEST(bench.set(1, "removed").empty());

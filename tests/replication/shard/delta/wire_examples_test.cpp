@@ -126,9 +126,7 @@ constexpr std::string_view block_mark = "```hex ";
     handshake::moment fresh{.time_us = 1'000'000};
     fresh.nonce.fill(static_cast<std::byte>(std::uint64_t{options.self.node}));
     return {options.self.node == 1 ? handshake::side::dialer : handshake::side::acceptor, options, fresh,
-            [](node_id /*node*/) -> std::uint64_t {
-                return 0;
-            }};
+            [](node_id /*node*/) -> std::uint64_t { return 0; }};
 }
 
 void authenticate_a_frame(examples& made) {

@@ -405,7 +405,7 @@ BOOST_AUTO_TEST_CASE(a_type_that_needs_all_members_refuses_writes_at_the_limit_a
         });
         here.world.run_for(100ms);
     }
-    BOOST_TEST(refusal_of(here[1]).find("absent node 3") != std::string::npos);
+    BOOST_TEST(refusal_of(here[1]).contains("absent node 3"));
     BOOST_TEST(here.gc(1).blocked_by == 3U);
     here.world.start(here.machine(3));
     here.world.run_for(20s);

@@ -98,7 +98,7 @@ BOOST_AUTO_TEST_CASE(an_old_directory_keeps_its_data_and_stays_out_until_its_rol
     here.restart_at_once(here[3]);
     here.world.run_for(30s);
     BOOST_TEST((here[3]->is_loading() && here[3].links() == 0U));
-    BOOST_TEST(here[3]->admin().loading_obstacle().find("accept-rollback") != std::string::npos);
+    BOOST_TEST(here[3]->admin().loading_obstacle().contains("accept-rollback"));
     BOOST_TEST(here.hits(3)->value() == 2);
     BOOST_CHECK_THROW(here.hits(3).update([](auto counter) { counter.increment(); }), std::system_error);
     BOOST_TEST((!here[1]->is_loading() && !here[1].has_event("data_outdated")));

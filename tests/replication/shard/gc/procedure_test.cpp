@@ -23,9 +23,7 @@ using namespace std::chrono_literals;
 /// A procedure that takes one step whenever `is_ready` is set.
 struct stepper {
     explicit stepper(net::loop& loop)
-        : host{loop, ticked, [this] { return is_open; }, [] {},
-               [](const std::exception_ptr&) {
-               }} {}
+        : host{loop, ticked, [this] { return is_open; }, [] {}, [](const std::exception_ptr&) {}} {}
 
     net::task<> step_when_ready() {
         const auto holds = [this] {

@@ -63,7 +63,7 @@ start_report start_on(const std::string& directory, const std::string& cluster,
     bool has_missed_stamp = false;
     net::loop_options logging;
     logging.log.sink = [&has_missed_stamp](const net::log_record& each) {
-        has_missed_stamp = has_missed_stamp || each.message.find("/stamp is missing") != std::string::npos;
+        has_missed_stamp = has_missed_stamp || each.message.contains("/stamp is missing");
     };
     net::loop here(logging);
     node_options options;
@@ -84,7 +84,7 @@ start_report start_on(const std::string& directory, const std::string& cluster,
 
 [[nodiscard]] auto refusal_with(const char* text) {
     return [text](const std::system_error& e) {
-        return e.code() == errc::invalid_options && std::string(e.what()).find(text) != std::string::npos;
+        return e.code() == errc::invalid_options && std::string(e.what()).contains(text);
     };
 }
 

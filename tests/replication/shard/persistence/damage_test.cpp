@@ -331,8 +331,8 @@ net::task<> keep_writing(node* self, number_store* store, state_kind kind, std::
 }
 
 [[nodiscard]] std::size_t count_events(const test_node& peer, const std::string& json) {
-    return static_cast<std::size_t>(std::ranges::count_if(
-        peer.events, [&](const std::string& each) { return each.find(json) != std::string::npos; }));
+    return static_cast<std::size_t>(
+        std::ranges::count_if(peer.events, [&](const std::string& each) { return each.contains(json); }));
 }
 
 } // namespace
@@ -374,7 +374,7 @@ BOOST_AUTO_TEST_CASE(an_emptied_node_is_no_witness_for_a_damaged_one) {
         lab.world.run_for(30s);
         // Node 1 can have loaded only from node 3, which is behind.
         BOOST_TEST(!lab.is_open(2));
-        BOOST_TEST(lab[2]->admin().loading_obstacle().find("/data/segment-") != std::string::npos);
+        BOOST_TEST(lab[2]->admin().loading_obstacle().contains("/data/segment-"));
         BOOST_TEST((lab.await(3, check_health(*lab[3])).level != health_level::ok));
     }
 }
@@ -457,7 +457,7 @@ BOOST_AUTO_TEST_CASE(nodes_that_are_all_damaged_stay_closed_and_name_the_file) {
         lab.world.run_for(30s);
         BOOST_TEST(!lab.judge(1), prefix);
         BOOST_TEST(lab[1].has_said(prefix));
-        BOOST_TEST((lab.is_open(1) || lab[1]->admin().loading_obstacle().find(prefix) != std::string::npos));
+        BOOST_TEST((lab.is_open(1) || lab[1]->admin().loading_obstacle().contains(prefix)));
     }
 }
 
@@ -546,7 +546,7 @@ BOOST_AUTO_TEST_CASE(a_last_copy_does_not_vanish_with_the_manifest_and_the_journ
             } catch (const std::system_error& e) {
                 failure = e.what();
             }
-            BOOST_TEST((failure.find("manifest") != std::string::npos) == !is_cache, failure);
+            BOOST_TEST((failure.contains("manifest")) == !is_cache, failure);
             lab.shut_down();
         }
     }
@@ -717,7 +717,7 @@ BOOST_AUTO_TEST_CASE(a_thousand_losses_of_power_raise_no_alarm) {
             BOOST_TEST(lab.is_open(1));
             BOOST_TEST(!has_reported_damage(lab[1]));
             for (const std::string& each : lab[1].said) {
-                BOOST_TEST_REQUIRE(each.find("is damaged") == std::string::npos, each);
+                BOOST_TEST_REQUIRE(!each.contains("is damaged"), each);
             }
             writes += std::ranges::min(confirmed);
             torn_writes += lab.world.counted_on_disks().torn_writes;

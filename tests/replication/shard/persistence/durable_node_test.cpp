@@ -376,9 +376,8 @@ BOOST_AUTO_TEST_CASE(a_fresh_node_needs_4_megabytes_and_reserves_more_as_it_grow
     const test_node& one = here.add(options);
     here.world.change_disk(one.machine(), {.capacity_bytes = 4'000'000});
     const auto lacks_reserve = [&] {
-        return std::ranges::any_of(one.said, [](const std::string& line) {
-            return line.find("space in reserve") != std::string::npos;
-        });
+        return std::ranges::any_of(one.said,
+                                   [](const std::string& line) { return line.contains("space in reserve"); });
     };
     here.world.run_for(5s);
     BOOST_TEST(one->status().durability->accepts_changes);

@@ -151,8 +151,7 @@ void expect_unsupported(std::size_t offset, void (*change)(std::vector<std::byte
     };
     const auto before = all_files();
     const auto is_refusal = [&](const std::system_error& e) {
-        return e.code() == errc::unsupported_format &&
-               std::string(e.what()).find(reason) != std::string::npos;
+        return e.code() == errc::unsupported_format && std::string(e.what()).contains(reason);
     };
     BOOST_CHECK_EXCEPTION(count_hits(folder, 1), std::system_error, is_refusal);
     BOOST_CHECK_EXCEPTION(loop.run(repair_directory(folder)), std::system_error, is_refusal);
@@ -405,7 +404,7 @@ BOOST_AUTO_TEST_CASE(a_lost_file_is_named_and_a_repair_goes_on_without_it) {
         count_hits(folder, 1);
         std::filesystem::remove(folder + "/" + name);
         BOOST_CHECK_EXCEPTION(count_hits(folder, 1), std::system_error, [&](const auto& e) {
-            return e.code() == errc::unreadable_data && std::string(e.what()).find(name) != std::string::npos;
+            return e.code() == errc::unreadable_data && std::string(e.what()).contains(name);
         });
         BOOST_TEST(!net::loop().run(repair_directory(folder)).is_intact());
         BOOST_TEST(inspect(folder).is_intact());

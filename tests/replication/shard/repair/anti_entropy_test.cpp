@@ -622,7 +622,7 @@ BOOST_AUTO_TEST_CASE(a_damaged_key_does_not_spread_and_the_original_is_restored)
         BOOST_TEST(repair_lab::contains(here[2], "basket", "tea"));
         BOOST_TEST(!repair_lab::contains(here[1], "casket", "tea"));
         BOOST_TEST(std::ranges::any_of(here[2].said, [](const std::string& line) {
-            return line.find("has changed by itself: 'casket'") != std::string::npos;
+            return line.contains("has changed by itself: 'casket'");
         }));
     }
 }

@@ -100,8 +100,7 @@ BOOST_AUTO_TEST_CASE(members_may_be_appended_and_structs_renamed) {
 
 BOOST_AUTO_TEST_CASE(a_member_changes_its_name_only_by_a_declaration) {
     BOOST_TEST(shape_of<crdt::kept<renamed_flag>>() == "renamed_flag{on:bool,is_public:bool}");
-    BOOST_TEST(compare_shapes("a{is_trial:bool}", "a{is_admin:bool}").difference.find("renamed()") !=
-               std::string::npos);
+    BOOST_TEST(compare_shapes("a{is_trial:bool}", "a{is_admin:bool}").difference.contains("renamed()"));
     BOOST_TEST(!compare_shapes("a{x:bool,y:bool}", "a{y:bool,x:bool}").is_compatible());
     BOOST_TEST(!compare_shapes("a[x:counter]", "a[y:counter]").is_compatible());
     BOOST_TEST(

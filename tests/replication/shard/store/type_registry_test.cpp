@@ -34,7 +34,7 @@ std::string refusal(type_registry& types, const std::string& name) {
 }
 
 bool contains(const std::string& text, const std::string& part) {
-    return text.find(part) != std::string::npos;
+    return text.contains(part);
 }
 
 } // namespace

@@ -130,7 +130,7 @@ int main(int count, char** words) {
     options.field_shards = 4;
     for (int at = 3; at < count; ++at) {
         const std::string address = words[at];
-        options.peers.push_back(address.find(':') != std::string::npos ? address : "127.0.0.1:" + address);
+        options.peers.push_back(address.contains(':') ? address : "127.0.0.1:" + address);
     }
     options.listen = net::endpoint::parse(options.peers.at(options.id - 1));
     net::loop loop;

@@ -186,9 +186,7 @@ template <byte_value Value>
                 return outcome<Value>::unresolved("expected a valid configuration or a last known good one" +
                                                   refused);
             },
-            [check](const Value* /*before*/, const Value& after) {
-                return complaint_of(check, after);
-            }};
+            [check](const Value* /*before*/, const Value& after) { return complaint_of(check, after); }};
 }
 
 // --- Metrics.

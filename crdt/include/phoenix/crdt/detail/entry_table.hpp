@@ -508,7 +508,7 @@ private:
     std::size_t size_ = 0;
 };
 
-// Not defaulted, because g++ 12 could not explicitly instantiate a defaulted destructor.
+// Not defaulted, because g++ 16 cannot explicitly instantiate a defaulted destructor.
 template <map_key Key, dot_store Store>
 entry_table<Key, Store>::tables::~tables() {}
 

@@ -68,8 +68,7 @@ private:
     /// Returns a mask in which bit i is set if byte i of `word`, in the order of memory, is zero.
     [[nodiscard]] static slot_mask zero_bytes(std::uint64_t word) noexcept {
         constexpr std::uint64_t low_bits = 0x7f7f'7f7f'7f7f'7f7fU;
-        const std::uint64_t bytes =
-            std::endian::native == std::endian::little ? word : __builtin_bswap64(word);
+        const std::uint64_t bytes = std::endian::native == std::endian::little ? word : std::byteswap(word);
         const std::uint64_t high_bit_if_zero = ~(((bytes & low_bits) + low_bits) | bytes | low_bits);
         // The product collects the eight high bits in its top byte.
         return static_cast<slot_mask>(high_bit_if_zero * 0x0002'0408'1020'4081U >> 56);

@@ -36,12 +36,6 @@ public:
 
         explicit entry(const Key& of, const totals& what = {}) noexcept : key(of), total(what) {}
 
-        // Not defaulted, because g++ 12 would then warn of a buffer overflow that does not exist.
-        entry(const entry& other) noexcept : key(other.key), total(other.total) {}
-
-        entry& operator=(const entry&) = default;
-        ~entry() = default;
-
         friend bool operator==(const entry&, const entry&) = default;
 
         void join(const entry& theirs) noexcept {

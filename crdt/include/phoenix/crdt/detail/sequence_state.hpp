@@ -446,7 +446,7 @@ Derived sequence_state<Derived, Value>::read(byte_reader& in) {
             used[rank] = true;
         }
     }
-    if (std::ranges::find(used, false) != used.end()) {
+    if (std::ranges::contains(used, false)) {
         in.fail("only replicas that wrote an element or the parent of one");
     }
     return made;

@@ -66,7 +66,7 @@ private:
     std::uint64_t head = 0;
     if (rest.size() >= sizeof head) {
         std::memcpy(&head, rest.data(), sizeof head);
-        return std::endian::native == std::endian::little ? __builtin_bswap64(head) : head;
+        return std::endian::native == std::endian::little ? std::byteswap(head) : head;
     }
     int shift = 64;
     for (const char each : rest) {

@@ -10,7 +10,7 @@ consteval const char* signature_with() noexcept {
     return __PRETTY_FUNCTION__;
 }
 
-// Not a std::source_location: with g++ 12, its function name contains the mangled name, which bloats a program.
+// Not a std::source_location: its function name contains the whole signature, which bloats a program.
 struct coroutine_record {
     /// The coroutine of the same strand that awaits this one, or null.
     const coroutine_record* caller = nullptr;

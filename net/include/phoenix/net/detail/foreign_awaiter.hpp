@@ -153,25 +153,4 @@ private:
     relay relay_;
 };
 
-/// True if the compiler copies an awaiter that await_transform returns by reference, and so needs awaiter_reference.
-inline constexpr bool copies_awaiters = __GNUC__ == 12;
-
-template <class Awaiter>
-class awaiter_reference {
-public:
-    explicit awaiter_reference(Awaiter& awaiter) noexcept : awaiter_(awaiter) {}
-
-    [[nodiscard, gnu::always_inline]] bool await_ready() const { return awaiter_.await_ready(); }
-
-    template <task_promise Promise>
-    [[nodiscard, gnu::always_inline]] bool await_suspend(std::coroutine_handle<Promise> awaiting) const {
-        return suspend_on(awaiter_, awaiting);
-    }
-
-    [[gnu::always_inline]] decltype(auto) await_resume() const { return awaiter_.await_resume(); }
-
-private:
-    Awaiter& awaiter_;
-};
-
 } // namespace phoenix::net::detail

@@ -133,7 +133,7 @@ struct tls_certificate {
 
     /// `name` must be in lower case. A wildcard matches only itself.
     [[nodiscard]] bool has_dns_name(std::string_view name) const noexcept {
-        return std::ranges::find(dns_names, name) != dns_names.end();
+        return std::ranges::contains(dns_names, name);
     }
 };
 

@@ -379,7 +379,7 @@ public:
         static_assert(std::is_aggregate_v<State>,
                       "a state must be a plain struct of fields, without constructors or private members");
         check_kind(name, replication::detail::cpp_type_of<State>());
-        // With `new State{}`, g++ 14 and newer would report an impossible policy without its advice.
+        // With `new State{}`, g++ would report an impossible policy without its advice.
         const std::shared_ptr<State> layout(new State(State{}));
         const std::size_t first = fields_.size();
         [&]<std::size_t... Index>(std::index_sequence<Index...>) {
@@ -474,9 +474,7 @@ template <class Previous, class State, class T, class Up, class Down>
     declared.conversion = detail::field_conversion{
         detail::field_shape<Previous>(),
         [up](std::string_view bytes) { return detail::convert_field<T, Previous>(bytes, up); },
-        [down](std::string_view bytes) {
-            return detail::convert_field<Previous, T>(bytes, down);
-        }};
+        [down](std::string_view bytes) { return detail::convert_field<Previous, T>(bytes, down); }};
     if constexpr (detail::mergeable<T>) {
         declared.register_cells = [number, up, down](type_registry& types, const std::string& name) {
             using latest = detail::cell<T>;

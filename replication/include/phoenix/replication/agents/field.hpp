@@ -333,7 +333,6 @@ public:
     /// again.
     template <class Change>
     net::task<result<raft::operation_id>> update(Change&& change, const call_options& options = {}) {
-        detail::check_argument<Change>();
         using operation = typename slot_type::template operation<std::decay_t<Change>>;
         return apply<operation>(std::forward<Change>(change), options);
     }
@@ -341,7 +340,6 @@ public:
     /// Like update(), for a change that only removes data. It is never rejected with errc::memory_full.
     template <class Change>
     net::task<result<raft::operation_id>> shrink(Change&& change, const call_options& options = {}) {
-        detail::check_argument<Change>();
         using operation = typename slot_type::template operation<std::decay_t<Change>>;
         return apply<detail::shrinking_operation<operation>>(std::forward<Change>(change), options);
     }
@@ -350,7 +348,6 @@ public:
     /// Rejected with errc::invalid_request if the field's strategy merges changes: concurrent calls would add up.
     template <class Value>
     net::task<result<raft::operation_id>> set(Value&& value, const call_options& options = {}) {
-        detail::check_argument<Value>();
         return apply<typename slot_type::assignment>(std::forward<Value>(value), options);
     }
 
@@ -378,7 +375,6 @@ public:
     /// Returns the result of `inspect(value)`, and so saves the copy of a large value.
     template <std::invocable<const T&> Inspect>
     [[nodiscard]] auto read(Inspect&& inspect, const call_options& options = {}) const {
-        detail::check_argument<Inspect>();
         auto call = [inspect = std::forward<Inspect>(inspect)](const T* value) mutable {
             return value != nullptr ? std::invoke(inspect, *value) : std::invoke(inspect, T());
         };

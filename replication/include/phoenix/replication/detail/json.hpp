@@ -96,8 +96,8 @@ template <class Range>
     using item = std::remove_cvref_t<decltype(*range.begin())>;
     using enum json_writer::collection;
     constexpr bool is_pair = requires(item each) { each.second; };
-    constexpr bool is_library_map = qualified_name<Range>().starts_with("phoenix::") &&
-                                    qualified_name<Range>().find("map") != std::string_view::npos;
+    constexpr bool is_library_map =
+        qualified_name<Range>().starts_with("phoenix::") && qualified_name<Range>().contains("map");
     constexpr bool is_map = is_library_map || (is_pair && requires { typename Range::mapped_type; });
     constexpr bool is_set = requires(item each) { range.contains(each); };
     out.begin(is_map ? map : is_set ? set : list);
@@ -212,7 +212,7 @@ void write_json(json_writer& out, const T& value) {
     } else if constexpr (std::same_as<T, float> || std::same_as<T, double>) {
         out.add_real(value);
     } else if constexpr (std::is_enum_v<T>) {
-        detail::write_json(out, static_cast<std::underlying_type_t<T>>(value));
+        detail::write_json(out, std::to_underlying(value));
     } else if constexpr (std::is_pointer_v<T>) {
         value != nullptr ? detail::write_json(out, *value) : out.add_null();
     } else if constexpr (std::is_convertible_v<const T&, std::string_view>) {

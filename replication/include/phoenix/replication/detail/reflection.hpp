@@ -3,7 +3,7 @@
 //   member_name<worker_state, 1>()              // "settings"
 //   type_name<crdt::or_set<std::string>>()      // "or_set<string>"
 //
-// C++20 has no reflection, so the names come from the signatures of function templates. g++ and clang spell those
+// C++23 has no reflection, so the names come from the signatures of function templates. g++ and clang spell those
 // differently. The results therefore contain only unqualified identifiers, on which both agree.
 #pragma once
 
@@ -54,7 +54,7 @@ template <class T>
 template <class Number>
 [[nodiscard]] std::string number_name(Number number) {
     if constexpr (std::is_enum_v<Number>) {
-        return number_name(static_cast<std::underlying_type_t<Number>>(number));
+        return number_name(std::to_underlying(number));
     } else if constexpr (std::same_as<Number, char>) {
         return std::to_string(static_cast<unsigned char>(number));
     } else {

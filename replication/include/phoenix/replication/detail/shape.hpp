@@ -11,7 +11,7 @@
 //   ^1              the innermost enclosing struct; ^2 is the next one
 //
 // A renamed member appears under its first name, so that all releases, directories and backups agree on it. An enum
-// appears as its integer type: C++20 cannot list all enumerators.
+// appears as its integer type: C++23 cannot list all enumerators.
 #pragma once
 
 #include <phoenix/crdt/kept.hpp>

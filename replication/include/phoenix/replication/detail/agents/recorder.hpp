@@ -235,9 +235,7 @@ void record(cell_edit& edit, const Operation& what) {
 
 template <recordable T>
 [[nodiscard]] recorder<T> make_recorder(recording& shared) {
-    return {shared, [&shared](const typename T::operation& what) {
-                record(shared.edit, what);
-            }};
+    return {shared, [&shared](const typename T::operation& what) { record(shared.edit, what); }};
 }
 
 /// Replaces one timestamp in an operation, also within variants and the updates of maps.

@@ -46,17 +46,6 @@ struct slot_choice<T> {
 template <class T>
 using slot_of = typename slot_choice<T>::type;
 
-/// `Argument` is the deduced type of a forwarding reference.
-template <class Argument>
-constexpr void check_argument() noexcept {
-    // A lambda's type is not assignable if the lambda has captures.
-    constexpr bool is_affected = std::is_aggregate_v<Argument> || !std::is_move_assignable_v<Argument>;
-    static_assert(std::is_lvalue_reference_v<Argument> || std::is_trivially_destructible_v<Argument> ||
-                      !is_affected,
-                  "g++ 12.2 destroys a temporary struct or lambda twice if it is in the same expression as "
-                  "co_await: give it a name first, or capture by reference");
-}
-
 /// A CRDT's slot checks the function itself.
 template <class Change, class T>
 concept change_of = mergeable<T> || (std::invocable<Change&, T&> && !std::invocable<Change&, T&&> &&
