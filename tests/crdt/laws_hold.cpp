@@ -2,7 +2,11 @@
 
 #include <phoenix/config.hpp>
 
+// RapidCheck uses std::aligned_storage, which C++23 deprecates.
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
 #include <rapidcheck.h>
+#pragma GCC diagnostic pop
 
 #include <algorithm>
 #include <cstdlib>
