@@ -134,10 +134,8 @@ if(PHOENIX_TESTS)
   add_library(phoenix_boost_test INTERFACE)
   target_link_libraries(phoenix_boost_test INTERFACE Boost::unit_test_framework)
   target_compile_definitions(phoenix_boost_test INTERFACE BOOST_TEST_DYN_LINK)
-  if(Boost_VERSION VERSION_GREATER 1.83.0)
-    # With Boost 1.91, g++ warns about a conversion inside each BOOST_TEST that has a message.
-    target_compile_options(phoenix_boost_test INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-conversion>)
-  endif()
+  # g++ warns about a conversion inside each BOOST_TEST that has a message. clang still checks the tests' conversions.
+  target_compile_options(phoenix_boost_test INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Wno-conversion>)
 endif()
 
 # No public header depends on these, so users' builds need not know them.

@@ -141,7 +141,7 @@ def unpack_arm_libraries(job, root):
 
 def on_aarch64(job):
     if subprocess.run([ROOT / "scripts/install-dependencies", "matrix"]).returncode != 0:
-        raise Failed("expected a cross-compiler and QEMU")
+        raise Failed("expected clang, the C library for aarch64, and QEMU")
     root = job.folder / "root"
     if not (root / "complete").exists():
         unpack_arm_libraries(job, root)

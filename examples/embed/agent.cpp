@@ -55,7 +55,7 @@ void report(const std::string& action, const replication::result<>& result) {
 }
 
 net::task<> work(agent<worker_state>* worker, std::string job) {
-    // g++ miscompiles some larger expressions with co_await, so each lambda gets a name first.
+    // phoenix_check_coroutines allows only plain calls after co_await, so each lambda gets a name first.
     const auto count = [](auto counter) {
         counter.increment();
     };

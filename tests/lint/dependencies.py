@@ -17,7 +17,8 @@ PROGRAMS = {
     "ninja": "", "python3": "", "flatc": "", "pkg-config": "", "setpriv": "", "dnf": "", "pacman": "",
     "id": 'echo "${USER_ID:-1000}"',
     "sudo": ': >asked_for_root; exec "$@"',
-    "apt-cache": r'''case $2 in libboost-dev) v=$BOOST ;; libboost1.81-dev) v=$BOOST_181 ;; ccache | *-"$LLVM") v=4 ;; esac
+    "apt-cache": r'''case $2 in libboost-dev) v=$BOOST ;; libboost1.81-dev) v=$BOOST_181 ;; g++) v=$GXX ;;
+                     ccache | *-"$LLVM") v=4 ;; esac
                      printf '%s:\n  Installed: (none)\n  Candidate: %s\n' "$2" "${v:-(none)}"''',
     "apt-get": 'case $* in *--simulate*) echo "$PLAN" ;; *--yes*) [ -z "$OFFLINE" ] && echo "$*" >>installed ;; esac',
 }
@@ -82,6 +83,12 @@ class Dependencies(unittest.TestCase):
 
     def test_debian_12_gets_a_newer_boost_than_its_default(self):
         self.assertIn("libboost-test1.81-dev", run("tests", LACKS="boost", **DEBIAN_12).installed)
+
+    def test_nothing_is_installed_if_the_compiler_would_still_be_too_old(self):
+        done = run(LACKS="GNUC", GXX="4:14.2.0-1")
+        self.assertEqual((done.returncode, done.installed), (1, []))
+        self.assertIn("Put a newer g++ into PATH", done.stderr)
+        self.assertIn("g++", run(LACKS="GNUC", GXX="4:16.1.0-3").installed)
 
     def test_packages_are_removed_only_with_consent(self):
         for answer, agrees in ((None, False), (b"\n", False), (b"y\n", True)):

@@ -6,7 +6,8 @@
   try_outside.py meson          a Meson project that has it as a subproject
   try_outside.py shared         installs shared libraries with Meson. Also starts the installed programs
   try_outside.py debian BUILD   makes the Debian packages of a build, and installs them into a fresh root. There, it also
-                                starts the three peers of the operating guide. Needs root and debootstrap
+                                starts the three peers of the operating guide. Needs root, debootstrap and
+                                micromamba, and a build that is linked with -static-libstdc++
 
 Nothing is optimized, to save time. CXX chooses the compiler, except for `debian`. With --conda FOLDER before the other
 arguments, the compiler, the tools and the libraries come from that environment of conda-forge. Create it with:
@@ -21,6 +22,7 @@ import re
 import shutil
 import subprocess
 import sys
+import sysconfig
 import tempfile
 from pathlib import Path
 
@@ -128,11 +130,17 @@ def try_debian(work, build):
     if output.splitlines()[-4:] != ["1", "1", "OK", ""]:
         sys.exit(f"expected the replies that the guide names, found:\n{output}")
 
-    run("chroot", root, "bash", "-c", f"{install} /srv/libphoenix-dev_*.deb g++ cmake make pkg-config")
+    run("chroot", root, "bash", "-c", f"{install} /srv/libphoenix-dev_*.deb libc6-dev make pkg-config")
+    # Debian's g++ and CMake are too old.
+    run("micromamba", "create", "--yes", "--prefix", root / "opt/tools", "--override-channels", "--channel", "conda-forge",
+        "gxx=16", "cmake>=4.4")
+    multiarch = sysconfig.get_config_var("MULTIARCH")
+    flags = f"--sysroot=/ -B/usr/lib/{multiarch} -idirafter /usr/include/{multiarch} -static-libstdc++"
     shutil.copy(work / "hits.cpp", root / "srv")
     (root / "srv/CMakeLists.txt").write_text(CMAKE_PROJECT.format("find_package(phoenix REQUIRED)"))
-    run("chroot", root, "env", "-u", "CXX", "bash", "-ec", "cd /srv; cmake -B build; cmake --build build; "
-        "g++ -std=c++23 hits.cpp -o hits $(pkg-config --cflags --libs phoenix_replication)")
+    run("chroot", root, "env", "PATH=/opt/tools/bin:/usr/bin", "CXX=g++", f"CXXFLAGS={flags}", "bash", "-ec",
+        f"cd /srv; cmake -B build -DCMAKE_LIBRARY_ARCHITECTURE={multiarch}; cmake --build build; "
+        "g++ $CXXFLAGS -std=c++23 hits.cpp -o hits $(pkg-config --cflags --libs phoenix_replication)")
     for program in ("/srv/build/hits", "/srv/hits"):
         run_isolated(COUNT_TO_TWO.format(program), "chroot", root)
 

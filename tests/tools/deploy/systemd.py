@@ -113,7 +113,7 @@ def check(package, root, work):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("package", type=Path, help="the package phoenix-peer, as cpack makes it")
+    parser.add_argument("package", type=Path, help="the package phoenix-peer, as cpack makes it with -static-libstdc++")
     parser.add_argument("--root", type=Path, help="a folder that keeps the Debian root for further runs")
     given = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="phoenix-systemd-") as folder:
