@@ -17,12 +17,13 @@ import tree
 
 MEMORY_MAX = 4 << 30  # an error can send a compiler into an endless search
 # The files, and the lines of output that one of their mistakes may cause. Clang prints three lines for each step of a
-# backtrace, and g++ one. Other versions word their notes differently, so only their errors are checked.
+# backtrace. So does g++, but its quotations of the source are not counted. Other versions word their notes differently, so
+# only their errors are checked.
 LINES_MAX = {
-    "mistakes.cpp": {"g++ 16": 10, "clang 22": 15},
-    "node_mistakes.cpp": {"g++ 16": 24, "clang 22": 37},
-    "field_mistakes.cpp": {"g++ 16": 24, "clang 22": 45},
-    "char_order_differs_on_arm.cpp": {"g++ 16": 18, "clang 22": 53},
+    "mistakes.cpp": {"g++ 16": 7, "clang 22": 15},
+    "node_mistakes.cpp": {"g++ 16": 20, "clang 22": 37},
+    "field_mistakes.cpp": {"g++ 16": 22, "clang 22": 45},
+    "char_order_differs_on_arm.cpp": {"g++ 16": 16, "clang 22": 53},
 }
 
 
@@ -52,6 +53,8 @@ def check(name):
                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
     # The chains of includes depend on the order of the headers, not on the mistake.
     lines = [line for line in output.splitlines() if not re.match(r"(In file included| +) from ", line)]
+    if family == "g++":
+        lines = [line for line in lines if not re.match(r" *(\d* \||[•*]$)", line)]
     errors = find_errors(lines)
     starts = [0, *(index for index, _ in errors), len(lines)]
     too_long = [lines[start] for start, end in zip(starts, starts[1:]) if end - start > lines_max]

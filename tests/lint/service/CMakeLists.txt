@@ -2,6 +2,8 @@
 cmake_minimum_required(VERSION 4.4)
 project(service LANGUAGES CXX)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
+# The scan would add flags that are not Phoenix's.
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 
 set(CMAKE_DISABLE_FIND_PACKAGE_ZLIB ON)
 find_package(phoenix QUIET)
