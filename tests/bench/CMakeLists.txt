@@ -15,6 +15,8 @@ function(phoenix_bench_program name sources)
 endfunction()
 
 phoenix_bench_program(rival_asio rival_asio.cpp phoenix_asio)
+# g++ 16 mistakes the allocator of the coroutine frames in Asio 1.22 for a mismatch.
+target_compile_options(rival_asio PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-mismatched-new-delete>)
 if(PHOENIX_HAS_URING)
   phoenix_bench_program(rival_uring rival_uring.c phoenix_external::uring)
 endif()
