@@ -156,7 +156,7 @@ def on_aarch64(job):
                    PKG_CONFIG_LIBDIR=f"{root}/usr/lib/aarch64-linux-gnu/pkgconfig",
                    CXXFLAGS=f"{target} -idirafter {root}/usr/include/aarch64-linux-gnu {job.env.get('CXXFLAGS', '')}")
     job.test_with_cmake(CODEC, "-DCMAKE_SYSTEM_NAME=Linux", "-DCMAKE_SYSTEM_PROCESSOR=aarch64", f"-DCMAKE_FIND_ROOT_PATH={root}",
-                        f"-DCMAKE_CROSSCOMPILING_EMULATOR={';'.join(emulator)}",
+                        f"-DCMAKE_CROSSCOMPILING_EMULATOR={';'.join(emulator)}", "-DCMAKE_LIBRARY_ARCHITECTURE=aarch64-linux-gnu",
                         # Debian's CMake package of Snappy has absolute paths, so pkg-config must find that library.
                         "-DCMAKE_DISABLE_FIND_PACKAGE_Snappy=ON", "-DPHOENIX_TEST_FOLDERS=codec")
     wrapper = job.folder / "phoenix-peer"
