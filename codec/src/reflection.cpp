@@ -124,7 +124,7 @@ std::vector<reflected_field> reflect(std::string_view table, std::span<const std
 }
 
 std::string_view body_table(frame_kind envelope, std::span<const reflected_field> fields) {
-    const auto named = std::ranges::find(fields, "method", &reflected_field::name);
+    const auto named = std::ranges::find(fields, std::string_view("method"), &reflected_field::name);
     const std::string_view method = named != fields.end() ? detail::text(named->bytes()) : "";
     std::string_view table;
     for (const detail::body_use& each : detail::body_uses) {

@@ -390,8 +390,8 @@ BOOST_AUTO_TEST_CASE(directories_are_independent_but_a_move_between_them_is_atom
         its.lose_power();
         const std::vector<std::string> one = names(its, "/one");
         const std::vector<std::string> two = names(its, "/two");
-        const bool is_moved = std::ranges::contains(two, "a");
-        BOOST_TEST(is_moved != (std::ranges::contains(one, "a")), "seed " << seed);
+        const bool is_moved = std::ranges::contains(two, std::string("a"));
+        BOOST_TEST(is_moved != std::ranges::contains(one, std::string("a")), "seed " << seed);
         // If the move has survived, so have the earlier changes in both directories.
         if (is_moved) {
             BOOST_TEST(one == std::vector<std::string>{"b"}, boost::test_tools::per_element());

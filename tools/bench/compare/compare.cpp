@@ -311,7 +311,8 @@ void print_comparison(std::span<const saved_run> a, std::span<const saved_run> b
 }
 
 void compare_files(std::span<const std::string> files, bool as_json, std::ostream& out) {
-    const auto divider = static_cast<std::size_t>(std::ranges::find(files, "vs") - files.begin());
+    const auto divider =
+        static_cast<std::size_t>(std::ranges::find(files, std::string_view("vs")) - files.begin());
     const bool is_divided = divider < files.size();
     if (is_divided ? divider == 0 || divider + 1 == files.size() : files.size() != 2) {
         throw std::runtime_error(
