@@ -98,6 +98,17 @@ class Load:
                 self.confirmed.append((kind, key, DEADLINE + number))
 
 
+def is_accepted(client, commands):
+    """Returns False if the peer lacks memory for now. Some commands may have run."""
+    try:
+        client.pipeline(commands)
+    except ReplyError as error:
+        if not str(error).startswith("OOM"):
+            raise
+        return False
+    return True
+
+
 def fill(peer, random, large_bytes):
     """Writes keys that the load leaves alone, and returns their contents."""
     commands = [("SET", "large", random.randbytes(large_bytes))]
@@ -112,7 +123,8 @@ def fill(peer, random, large_bytes):
     commands += [command for kind in KINDS for command in (("SET", kind + "gone", 1), ("DEL", kind + "gone"))]
     with peer.client(PATIENCE) as client:
         for first in range(0, len(commands), 200):
-            client.pipeline([*commands[first:first + 200], ("WAIT", 2, 1000 * PATIENCE)])
+            part = [*commands[first:first + 200], ("WAIT", 2, 1000 * PATIENCE)]
+            within(PATIENCE, lambda: is_accepted(client, part), "the peer to have memory for the keys")
         return read_keys(client, {command[1] for command in commands})
 
 
