@@ -11,7 +11,7 @@ cxx = meson.get_compiler('cpp')
 if cxx.version().version_compare(cxx.get_id() == 'gcc' ? '<16' : '<22')
   error('expected g++ 16 or clang 22 or newer, found', cxx.get_id(), cxx.version())
 endif
-if not cxx.compiles('#include <version>\n#if __GLIBCXX__ && _GLIBCXX_RELEASE < 16\n#error\n#endif')
+if not cxx.compiles('#include <version>\n#if defined(__GLIBCXX__) && _GLIBCXX_RELEASE < 16\n#error\n#endif')
   error('expected the libstdc++ of g++ 16 or newer: pass its folder to clang with --gcc-install-dir')
 endif
 # In Meson 1.0, the option cpp_std has no value for C++23.

@@ -4,11 +4,13 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_L
   message(FATAL_ERROR "expected g++ 16 or clang 22 or newer, found ${CMAKE_CXX_COMPILER} ${CMAKE_CXX_COMPILER_VERSION}")
 endif()
 include(CheckCXXSourceCompiles)
-check_cxx_source_compiles("#include <version>\n#if __GLIBCXX__ && _GLIBCXX_RELEASE < 16\n#error\n#endif\nint main() {}"
+check_cxx_source_compiles(
+  "#include <version>\n#if defined(__GLIBCXX__) && _GLIBCXX_RELEASE < 16\n#error\n#endif\nint main() {}"
   PHOENIX_HAS_NEW_STANDARD_LIBRARY)
 if(NOT PHOENIX_HAS_NEW_STANDARD_LIBRARY)
   unset(PHOENIX_HAS_NEW_STANDARD_LIBRARY CACHE)
-  message(FATAL_ERROR "expected the libstdc++ of g++ 16 or newer: pass its folder to clang with --gcc-install-dir")
+  message(FATAL_ERROR "expected the libstdc++ of g++ 16 or newer: pass its folder to clang with --gcc-install-dir. "
+    "If it has that, CMakeConfigureLog.yaml shows why a trivial program does not build.")
 endif()
 if(NOT CMAKE_CXX_STANDARD MATCHES "^2[3-9]$")
   set(CMAKE_CXX_STANDARD 23)

@@ -51,6 +51,7 @@ value::value(Items items, std::size_t deepest) : depth_(static_cast<std::uint8_t
                 "expected at most {} levels of nesting, found one more: store the parts as separate values",
                 depth_max));
     }
+    // With an assignment, g++ 16 would warn of an uninitialized pointer.
     held_.emplace<std::shared_ptr<const Items>>(std::make_shared<const Items>(std::move(items)));
 }
 

@@ -6,7 +6,7 @@ their memory level, under an hour of faults.
 
 The peers have disks, a Raft-managed member list, placed keys, TLS links, a password and a metrics port. Clients use all
 of them, while the faults of `Faults` occur one at a time. Each fault occurs at least once, so the shortest run takes
-about ten minutes. After each fault, the clients pause, and the test checks that
+several minutes. After each fault, the clients pause, and the test checks that
 - all peers have the same contents;
 - each string has its last confirmed value or a later one, and deleted strings and elements stay absent;
 - each counter has grown by at least its confirmed increments, and by at most all increments;
