@@ -131,6 +131,11 @@ public:
 
     [[nodiscard]] bool is_cut(node_id node) const { return state_.sessions.is_cut(node); }
 
+    /// Waits until this node relays no link of other members. Returns false if `deadline` comes first.
+    [[nodiscard]] net::task<bool> until_not_relaying(net::monotonic_time deadline) {
+        return relay_.until_unused(deadline);
+    }
+
     /// Announces a bit of codec::feature in all later handshakes.
     void announce_feature(std::uint64_t bit) noexcept { state_.who.added_features |= bit; }
 

@@ -74,6 +74,10 @@ void relay::close(node_id end) noexcept {
     }
 }
 
+net::task<bool> relay::until_unused(net::monotonic_time deadline) {
+    return splice_ended_.until([this] { return state_.counters.relaying == 0; }, deadline);
+}
+
 net::task<> relay::run(std::shared_ptr<splice> which) {
     const scope_exit remove([&] { splices_.remove(which); });
     try {
@@ -89,7 +93,10 @@ net::task<> relay::run(std::shared_ptr<splice> which) {
 net::task<> relay::serve(splice* which) {
     co_await net::with_deadline(which->is_joined.wait(), state_.options.connect_deadline);
     ++state_.counters.relaying;
-    const scope_exit ended([this] { --state_.counters.relaying; });
+    const scope_exit ended([this] {
+        --state_.counters.relaying;
+        splice_ended_.notify();
+    });
     co_await net::when_any(copy(which, 0), copy(which, 1), until_idle(which));
 }
 

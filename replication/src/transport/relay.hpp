@@ -15,6 +15,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/turn_budget.hpp>
 
+#include "base/change_signal.hpp"
 #include "transport/mac.hpp"
 
 #include <array>
@@ -64,6 +65,9 @@ public:
     /// Ends all splices of a node.
     void close(node_id end) noexcept;
 
+    /// Waits until no splice joins two nodes. Returns false if `deadline` comes first.
+    [[nodiscard]] net::task<bool> until_unused(net::monotonic_time deadline);
+
 private:
     struct splice {
         std::array<node_id, 2> ends;
@@ -83,6 +87,7 @@ private:
     /// Oldest first; at most session_options::splices_max.
     std::list<std::shared_ptr<splice>> splices_;
     net::turn_budget budget_;
+    change_signal splice_ended_;
 };
 
 } // namespace phoenix::replication

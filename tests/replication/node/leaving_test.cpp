@@ -122,6 +122,17 @@ BOOST_AUTO_TEST_CASE(a_relay_refuses_to_leave_until_the_direct_link_is_back) {
     BOOST_TEST(here.await(third, list_of(third).leave()).is_ok());
 }
 
+BOOST_AUTO_TEST_CASE(a_relay_waits_for_a_direct_link_that_is_about_to_return) {
+    lab here;
+    here.bootstrap({disk, disk});
+    const test_node& third = here[3];
+    here.world.cut(here.machine(1), here.machine(2));
+    here.world.run_for(5s);
+    here.world.heal(here.machine(1), here.machine(2));
+    BOOST_REQUIRE(third->status().sessions.relaying == 1U);
+    BOOST_TEST(here.await(third, list_of(third).leave()).is_ok());
+}
+
 BOOST_AUTO_TEST_CASE(a_leaving_leader_hands_over_its_writes_and_its_vote) {
     lab here;
     here.bootstrap({disk, memory});
