@@ -42,9 +42,6 @@ node_options with_memory_shares(node_options options) {
         lower(options.tuning.store.unpacked_objects_min, 8 * working_set::place_bytes);
         lower(options.tuning.store.unpacked_objects_max, 8 * working_set::place_bytes);
     }
-    if (!options.directory.empty()) {
-        options.tuning.delta.buffer_bytes_kept = options.tuning.delta.buffer_bytes_max;
-    }
     return options;
 }
 

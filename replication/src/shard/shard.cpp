@@ -49,6 +49,8 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
     delta_.set_corruption_check(
         {[this](const stored_object& object) { return repair_.prepare_check(object.index()); },
          [this](const stored_object& object) { return repair_.is_corrupt(object.index()); }});
+    delta_.set_last_durable(
+        [this](const crdt::replica_id& origin) { return durable_.last_durable_at_all(origin); });
     if (given.log != nullptr) {
         disk_.emplace(*given.log, options.id, objects_, delta_, members_, [this] { work_.set(); });
         durable_.set_own(&disk_->durable());

@@ -5,13 +5,13 @@ an hour for that, so the log would look like a leak. Each measurement therefore 
 just taken a snapshot. The peers receive these writes in turn, so that all have the same buffers in each measurement.
 The leader uses about 0.8 MiB more than a follower, so only samples of equal roles are compared.
 
-A peer with a disk also keeps its last 65,536 batches, which take about 30 MiB. The load needs more than half an hour to
-make that many. So each measurement first replaces all of them by batches of one size.
+A peer also keeps its last 4 MiB of batches, which the load takes minutes to make. So each measurement first replaces all
+of them by batches of one size.
 
 Both logs are thus full once in each measurement, so a leak that the peer does not count raises the peak of its resident
-size during that measurement (VmHWM). The size after the snapshot is a coarser measure. It depends on whether the peer
-has trimmed its heap yet, and on whether the freed entries lie between live batches: then a trim returns 9 MiB instead
-of 13.
+size during that measurement (VmHWM). That peak varies by 8 MiB without a leak: the receive buffers of io_uring take that
+much after a burst, until the peer next trims its heap. The size after the snapshot is a coarser measure, since it also
+depends on whether the peer has returned the freed entries yet.
 """
 
 import itertools
@@ -27,7 +27,7 @@ from judge import expect, say
 from raft_group import send_concurrently
 
 BURST = 1000
-LOGGED_BATCHES_MAX = 65_536
+LOGGED_BYTES = 4 * MIB # delta_tuning::buffer_bytes_kept
 # A later figure may exceed the early one by this much. The last two also depend on fragmentation.
 USED_SLACK, PEAK_SLACK, RESIDENT_SLACK = 2 * MIB, 12 * MIB, 20 * MIB
 
@@ -42,11 +42,15 @@ def fill_batch_logs(peers):
     # WAIT closes the open batch. The size is about that of the load's batches, so that the heap need not grow.
     commands = [("SET", "burst", "x" * 100), ("WAIT", len(peers) - 1, 0)] * BURST
     # A batch takes more memory at its writer, so the peers take turns.
-    for writer in itertools.islice(itertools.cycle(peers), LOGGED_BATCHES_MAX // BURST + 1):
+    for writer in peers * 4:
         with writer.client() as client:
             client.pipeline(commands)
-    logged = [int(re.search(r"^phoenix_delta_logged_batches (\d+)$", peer.get("/metrics"), re.M)[1]) for peer in peers]
-    expect(set(logged) == {LOGGED_BATCHES_MAX}, f"expected full logs of batches, found {logged}")
+
+    def logged():
+        return [peer.status()["buffered_bytes"] for peer in peers]
+
+    until(lambda: all(LOGGED_BYTES - 4096 < each <= LOGGED_BYTES for each in logged()),
+          lambda: f"each log to hold {LOGGED_BYTES} bytes of batches, found {logged()}")
 
 
 def reset_peak(peer):

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <limits>
 
 namespace phoenix::replication {
 
@@ -144,6 +145,16 @@ std::uint64_t durable_vectors::last_durable_at(node_id node, const crdt::replica
     for (const auto& [peer, link] : peers_) {
         if (peer.node == node) {
             last = link->has.at(origin);
+        }
+    }
+    return last;
+}
+
+std::uint64_t durable_vectors::last_durable_at_all(const crdt::replica_id& origin) const noexcept {
+    std::uint64_t last = std::numeric_limits<std::uint64_t>::max();
+    for (const auto& [id, link] : links_) {
+        if (link.has_disk) {
+            last = std::min(last, link.has.at(origin));
         }
     }
     return last;

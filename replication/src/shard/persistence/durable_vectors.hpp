@@ -67,6 +67,10 @@ public:
     /// Returns the last batch of `origin` that a linked node has reported as durable; otherwise 0.
     [[nodiscard]] std::uint64_t last_durable_at(node_id node, const crdt::replica_id& origin) const noexcept;
 
+    /// Returns the number up to which the batches of `origin` are durable at all linked peers that have a disk; the
+    /// highest number if there is no such peer.
+    [[nodiscard]] std::uint64_t last_durable_at_all(const crdt::replica_id& origin) const noexcept;
+
     /// Increases whenever the result of is_durable_here() or is_durable_at() may have changed.
     [[nodiscard]] std::uint64_t changes() const noexcept {
         return changes_ + (own_ != nullptr ? own_->revision() : 0);

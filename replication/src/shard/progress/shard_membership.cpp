@@ -96,7 +96,8 @@ std::uint64_t shard_membership::lowest_of(Value value) const noexcept {
 }
 
 std::uint64_t shard_membership::held_by_members(const crdt::replica_id& origin) const noexcept {
-    return lowest_of([&](const known_peer& each) { return each.has.at(origin); });
+    // An absent member may have crashed, and lost the last batches that it had reported.
+    return lowest_of([&](const known_peer& each) { return each.links > 0 ? each.has.at(origin) : 0; });
 }
 
 std::uint64_t shard_membership::earliest_time(std::uint64_t known_peer::* time) const noexcept {

@@ -80,7 +80,7 @@ public:
     /// If `awaited` is the id of a type (write_mark::type), other types that the node lacks do not count either.
     [[nodiscard]] bool has_applied_all(node_id node, std::uint64_t awaited = 0) const noexcept;
 
-    /// Returns the number up to which all other members have joined the batches of `origin`.
+    /// Returns the number up to which all other members have joined the batches of `origin`; 0 while one is absent.
     [[nodiscard]] std::uint64_t held_by_members(const crdt::replica_id& origin) const noexcept;
 
     /// Returns the minimum of the field `time` over other_members(), or `2^64 - 1` if there are none. Returns 0 if

@@ -322,7 +322,8 @@ void replicator::trim_log(net::monotonic_time now) {
 
 std::uint64_t replicator::last_unneeded(const crdt::replica_id& origin) const noexcept {
     if (members().is_cluster()) {
-        return acks_.held_by_all(origin);
+        const std::uint64_t joined = acks_.held_by_all(origin);
+        return last_durable_ ? std::min(joined, last_durable_(origin)) : joined;
     }
     // A placed shard keeps nothing for absent members, since the logs of all shards together could fill the memory.
     std::uint64_t held = joined_.vector.at(origin);

@@ -159,6 +159,12 @@ public:
     /// Adopts the limits of the log from `shares`.
     void set_log_limits(const delta_options& shares);
 
+    /// Returns the number up to which no linked peer can lose the batches of an origin in a crash. Must not throw.
+    using durable_source = std::function<std::uint64_t(const crdt::replica_id&)>;
+
+    /// Makes the log keep the batches that peers have joined, but not yet saved.
+    void set_last_durable(durable_source source) { last_durable_ = std::move(source); }
+
     // --- Watermarks (shard/delta/watermarks.hpp).
 
     /// The dots that the batches in joined() have created, and all dots of the closed origins.
@@ -326,6 +332,7 @@ private:
     rejoiner rejoin_{context_, own_, sources_, *this};
     incoming_transfer incoming_{context_, rejoin_};
     transfer_progress interrupted_;
+    durable_source last_durable_;
     std::map<link_id, link_state> links_;
     /// The links that send or need a state transfer. They depend on the whole node, so every tick serves them.
     std::vector<peer_link*> watched_;

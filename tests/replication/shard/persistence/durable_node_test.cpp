@@ -69,6 +69,33 @@ void count(const test_node& peer, std::uint64_t amount = 1) {
     }
 }
 
+/// Two nodes with disks, whose logs keep few batches that nobody needs.
+struct logging_pair : test_cluster {
+    static constexpr std::size_t kept_bytes = 4096;
+
+    logging_pair() {
+        await([&] { return is_open(one) && is_open(two); }, 20s);
+    }
+
+    [[nodiscard]] static node_options keeping_little(node_options given) {
+        given.tuning.delta.buffer_bytes_kept = kept_bytes;
+        return given;
+    }
+
+    /// Makes one batch of about 1 KB for each of `count` objects, within 20 ms each.
+    void write(int count) {
+        for (int index = 0; index < count; ++index) {
+            one->open<crdt::or_set<std::string>>(std::to_string(index)).update([](auto set) {
+                set.add(std::string(1000, 'x'));
+            });
+            world.run_for(20ms);
+        }
+    }
+
+    const test_node& one = add(keeping_little(durable(1)));
+    const test_node& two = add(keeping_little(durable(2, {"10.0.0.1:7000"})));
+};
+
 } // namespace
 
 BOOST_AUTO_TEST_CASE(a_forgotten_removal_reaches_an_absent_node_after_a_restart) {
@@ -192,6 +219,23 @@ BOOST_AUTO_TEST_CASE(a_restarted_node_receives_only_what_has_changed) {
     here.await([&] { return is_open(two); }, 20s);
     BOOST_TEST(unstable::objects(*two).size() == 510U);
     BOOST_TEST(two->status().links.front().received_bytes < 30'000U);
+    BOOST_TEST(two->status().delta.transfers_joined == 0U);
+}
+
+BOOST_FIXTURE_TEST_CASE(the_log_evicts_the_batches_that_the_peer_has_on_disk, logging_pair) {
+    write(100);
+    world.run_for(10s);
+    BOOST_TEST(one->status().buffered_bytes <= kept_bytes);
+    BOOST_TEST(two->status().buffered_bytes <= kept_bytes);
+}
+
+BOOST_FIXTURE_TEST_CASE(the_log_keeps_the_batches_that_a_peer_loses_in_a_crash, logging_pair) {
+    world.stall_disk(two.machine(), 3s);
+    write(100);
+    BOOST_TEST_REQUIRE(unstable::objects(*two).size() == 100U);
+    restart(two, net::sim::ending::lost_power, 20s);
+    await([&] { return is_open(two); }, 1min);
+    BOOST_TEST(unstable::objects(*two).size() == 100U);
     BOOST_TEST(two->status().delta.transfers_joined == 0U);
 }
 

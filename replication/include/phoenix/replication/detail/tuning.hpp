@@ -100,9 +100,8 @@ struct delta_tuning {
     std::size_t buffer_bytes_max = 64UL * 1024 * 1024;
     std::size_t buffer_batches_max = 64UL * 1024;
 
-    /// When it exceeds this size, the log evicts batches that all members have joined. Only a new or restarted node
-    /// could still need them. A node with data on disk ignores this size: its peers probably have disks too, and a peer
-    /// that crashes needs the batches that it had joined but not yet saved.
+    /// When it exceeds this size, the log evicts batches that all members have joined, and that those with disks have
+    /// saved. Only a node that starts empty could still need them.
     std::size_t buffer_bytes_kept = 4UL * 1024 * 1024;
 
     /// Maximum number of unacknowledged batch bytes on one link. A larger batch is sent alone. A slow link
