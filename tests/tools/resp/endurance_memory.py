@@ -5,13 +5,13 @@ an hour for that, so the log would look like a leak. Each measurement therefore 
 just taken a snapshot. The peers receive these writes in turn, so that all have the same buffers in each measurement.
 The leader uses about 0.8 MiB more than a follower, so only samples of equal roles are compared.
 
-A peer also keeps its last 4 MiB of batches, which the load takes minutes to make. So each measurement first replaces all
-of them by batches of one size.
+A peer also keeps its last 4 MiB of batches, which the load takes minutes to make. So each measurement first replaces
+all of them by batches of one size.
 
 Both logs are thus full once in each measurement, so a leak that the peer does not count raises the peak of its resident
-size during that measurement (VmHWM). That peak varies by 8 MiB without a leak: the receive buffers of io_uring take that
-much after a burst, until the peer next trims its heap. The size after the snapshot is a coarser measure, since it also
-depends on whether the peer has returned the freed entries yet.
+size during that measurement (VmHWM). That peak varies by 8 MiB without a leak: the receive buffers of io_uring take
+that much after a burst, until the peer next trims its heap. The size after the snapshot is a coarser measure, since it
+also depends on whether the peer has returned the freed entries yet.
 """
 
 import itertools
@@ -42,7 +42,7 @@ def fill_batch_logs(peers):
     # WAIT closes the open batch. The size is about that of the load's batches, so that the heap need not grow.
     commands = [("SET", "burst", "x" * 100), ("WAIT", len(peers) - 1, 0)] * BURST
     # A batch takes more memory at its writer, so the peers take turns.
-    for writer in peers * 4:
+    for writer in peers * 4: # 20,000 batches of over 300 bytes
         with writer.client() as client:
             client.pipeline(commands)
 

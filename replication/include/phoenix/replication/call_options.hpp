@@ -17,9 +17,9 @@ namespace phoenix::replication {
 
 inline constexpr net::nanoseconds default_timeout = std::chrono::seconds(5);
 
-/// A level or a duration converts to call_options. It has constructors because g++ miscompiles some braces in the
-/// operand of co_await (docs/reference/building.md). A call fails with errc::invalid_options for an option that it
-/// cannot honour; docs/reference/README.md lists the options that each kind of state takes.
+/// A level or a duration converts to call_options. It has constructors because phoenix_check_coroutines() forbids
+/// braces in the operand of co_await (docs/reference/building.md). A call fails with errc::invalid_options for an
+/// option that it cannot honour; docs/reference/README.md lists the options that each kind of state takes.
 struct call_options {
     constexpr call_options() noexcept = default;
 

@@ -101,7 +101,7 @@ struct delta_tuning {
     std::size_t buffer_batches_max = 64UL * 1024;
 
     /// When it exceeds this size, the log evicts batches that all members have joined, and that those with disks have
-    /// saved. Only a node that starts empty could still need them.
+    /// saved. Only a node that starts empty, or with damaged or older data, could still need them.
     std::size_t buffer_bytes_kept = 4UL * 1024 * 1024;
 
     /// Maximum number of unacknowledged batch bytes on one link. A larger batch is sent alone. A slow link
