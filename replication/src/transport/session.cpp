@@ -156,7 +156,6 @@ void session::move_to(frame_stream direct, link_route route) {
                    route_.relay, route.relay);
     route_ = std::move(route);
     next_output_ = &other_.emplace(std::move(direct)).connection();
-    moved_at_ = loop_.now();
     has_direct_.set();
     has_output_.set();
 }
@@ -165,7 +164,7 @@ net::task<> session::move_output() {
     const codec::frame marker = codec::encode(codec::moved{});
     co_await output_->write(marker.bytes());
     output_ = std::exchange(next_output_, nullptr);
-    moved_at_ = loop_.now();
+    ping_after_move_ = send_ping(true);
     // The choice compares totals of the connection.
     choice_ = first_choice();
     raw_bytes_ = 0;
@@ -180,13 +179,10 @@ net::task<> session::move_input() {
     // The peer's frame may have overtaken the end of its handshake.
     co_await has_direct_.wait();
     frames_.swap_connections(*other_);
-    moved_at_ = loop_.now();
 }
 
 void session::close_relayed_connection() noexcept {
-    // The peer may not have read all of it yet, and a reset would make the relay drop the rest.
-    if (other_ && next_output_ == nullptr && output_ == &frames_.connection() &&
-        loop_.now() - moved_at_ >= options_.silence_max) {
+    if (other_ && output_ == &frames_.connection()) {
         relayed_ = {other_->connection().received_bytes(), other_->connection().sent_bytes()};
         other_.reset();
     }
@@ -363,9 +359,10 @@ void session::handle_own(session_receiver& receiver, const codec::received_frame
     }
 }
 
-void session::send_ping(bool is_probe) {
-    send(codec::encode(
-        codec::ping{throttle_.ping_sent(loop_.now()) | (is_probe ? codec::ping::probe_bit : 0)}));
+std::uint64_t session::send_ping(bool is_probe) {
+    const std::uint64_t number = throttle_.ping_sent(loop_.now());
+    send(codec::encode(codec::ping{number | (is_probe ? codec::ping::probe_bit : 0)}));
+    return number;
 }
 
 void session::receive_pong(std::uint64_t token) {
@@ -374,6 +371,11 @@ void session::receive_pong(std::uint64_t token) {
     // Later probes come in bursts, so they would make the estimate follow each short delay.
     if (sent && (number == token || number == 1)) {
         round_trip_.add(*sent, loop_.now());
+    }
+    // The peer has read that ping, and so all that came through the relay. An earlier reset could make the relay drop
+    // the rest.
+    if (ping_after_move_ != 0 && number >= ping_after_move_) {
+        close_relayed_connection();
     }
     if (is_throttled_ || throttle_.wants_ping()) {
         has_output_.set();
@@ -606,7 +608,6 @@ net::task<> session::watch(session_receiver& receiver) {
             // Otherwise, one state transfer would leave its buffers on the link for good.
             frames_.shrink();
             fragments_.shrink();
-            close_relayed_connection();
         }
     }
 }

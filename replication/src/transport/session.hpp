@@ -221,7 +221,8 @@ private:
 
     [[nodiscard]] compression_choice first_choice() const;
     void update_choice();
-    void send_ping(bool is_probe);
+    /// Returns the number of the ping.
+    std::uint64_t send_ping(bool is_probe);
     void receive_pong(std::uint64_t token);
     [[nodiscard]] bool has_control() const noexcept;
     [[nodiscard]] bool has_bulk() const noexcept;
@@ -257,8 +258,8 @@ private:
     bool reads_from_relay_ = route_.relay != 0;
     /// Set by move_to().
     net::event has_direct_;
-    /// The time of the latest step of the move.
-    net::monotonic_time moved_at_{};
+    /// The number of the first ping on the direct connection after a move; 0 if there is none.
+    std::uint64_t ping_after_move_ = 0;
     /// The traffic of the relayed connection, once that is closed.
     traffic relayed_;
 

@@ -321,6 +321,18 @@ BOOST_AUTO_TEST_CASE(a_session_moves_to_the_direct_path_without_losing_or_repeat
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_relay_is_released_as_soon_as_its_session_has_moved) {
+    routed_lab lab(3);
+    BOOST_TEST_REQUIRE(lab.cut_and_await_relay() == 3);
+    lab.world.heal(*lab[1].machine, *lab[2].machine);
+    for (int step = 0; lab[1].way_to(2) != 0; ++step) {
+        BOOST_TEST_REQUIRE(step < 4000);
+        lab.world.run_for(10ms);
+    }
+    lab.world.run_for(50ms);
+    BOOST_TEST(lab[3].running->counters().relaying == 0U);
+}
+
 BOOST_AUTO_TEST_CASE(the_death_of_a_relay_costs_one_reconnection) {
     for (std::uint64_t seed = 1; seed <= 10; ++seed) {
         BOOST_TEST_INFO_SCOPE("seed " << seed);
