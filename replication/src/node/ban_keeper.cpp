@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <utility>
 
 namespace phoenix::replication::detail {
 
@@ -22,10 +23,11 @@ namespace {
 
 } // namespace
 
-ban_keeper::ban_keeper(const context& node) noexcept
+ban_keeper::ban_keeper(context node) noexcept
     : loop_(node.loop), shard_(node.ordinary), members_(node.members), list_(node.members.list()),
       mesh_(node.sessions), incarnations_(node.incarnations), review_(node.review),
-      departures_(node.departures), has_past_(node.has_past) {}
+      departures_(node.departures), has_past_(node.has_past),
+      has_handed_over_(std::move(node.has_handed_over)) {}
 
 result<> ban_keeper::expect_removable(const departure_plan& plan) const {
     const auto refuse = [&](std::string_view why) {
@@ -76,6 +78,9 @@ result<> ban_keeper::expect_no_ban() const {
 }
 
 std::string ban_keeper::describe_own_ban() const {
+    if (has_left()) {
+        return fmt::format("node {} has left: restart it with an empty directory to join again", self().node);
+    }
     return list_.is_outdated() ? describe_outdated(self().node) : describe_ban(self().node);
 }
 
@@ -85,6 +90,9 @@ void ban_keeper::stay_out() {
     }
     incarnations_.retire();
     shard_.objects().freeze(list_.is_outdated() ? errc::stale : errc::banned);
+    if (has_left()) {
+        return;
+    }
     if (list_.is_outdated()) {
         loop_.log(net::log_level::error, node_component, "data_outdated", describe_own_ban(),
                   {{"node", self().node}});

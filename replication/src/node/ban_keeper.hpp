@@ -10,6 +10,7 @@
 #include "node/departure_check.hpp"
 #include "node/incarnation_keeper.hpp"
 
+#include <functional>
 #include <string>
 
 namespace phoenix::replication::detail {
@@ -27,9 +28,11 @@ public:
         departure_check& departures;
         /// True if the node has restored members or changes from its disk.
         const bool& has_past;
+        /// True if the node has been told to leave, and the other members have all its data.
+        std::function<bool()> has_handed_over;
     };
 
-    explicit ban_keeper(const context& node) noexcept;
+    explicit ban_keeper(context node) noexcept;
 
     /// See node_admin::remove_member().
     [[nodiscard]] net::task<result<>> remove_member(departure_plan wanted, net::nanoseconds timeout);
@@ -49,6 +52,10 @@ private:
 
     /// Rejects a removal that the present members forbid.
     [[nodiscard]] result<> expect_removable(const departure_plan& plan) const;
+
+    /// True if this node is outdated only because it has left, after which the members close its incarnations.
+    [[nodiscard]] bool has_left() const { return list_.is_outdated() && has_handed_over_(); }
+
     void stay_out();
     [[nodiscard]] std::string describe_own_ban() const;
 
@@ -61,6 +68,7 @@ private:
     const copy_review& review_;
     departure_check& departures_;
     const bool& has_past_;
+    std::function<bool()> has_handed_over_;
 };
 
 } // namespace phoenix::replication::detail

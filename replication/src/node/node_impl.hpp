@@ -402,7 +402,8 @@ private:
                                          }
                                      }};
     copy_review review_{shard_, members_, work_, has_past_};
-    ban_keeper bans_{{loop_, shard_, members_, mesh_, incarnations_, review_, departures_, has_past_}};
+    ban_keeper bans_{{loop_, shard_, members_, mesh_, incarnations_, review_, departures_, has_past_,
+                      [this] { return source_ != nullptr && source_->has_handed_over(); }}};
     bool has_rollback_mark_ = false;
     /// Set once `source_` has supplied the list from the disk, or has found none.
     net::event has_read_list_;

@@ -133,6 +133,17 @@ BOOST_AUTO_TEST_CASE(a_relay_waits_for_a_direct_link_that_is_about_to_return) {
     BOOST_TEST(here.await(third, list_of(third).leave()).is_ok());
 }
 
+BOOST_AUTO_TEST_CASE(a_node_that_has_left_reports_no_rollback) {
+    lab here;
+    here.bootstrap({disk, disk});
+    const test_node& third = here[3];
+    put(third, "last");
+    BOOST_REQUIRE(here.await(third, list_of(third).leave()).is_ok());
+    here.world.run_for(20s);
+    BOOST_TEST(!has_logged(third, "data_outdated"));
+    BOOST_TEST(is_outcome(here.await(third, list_of(third).until_joined()), rejected, "has left"));
+}
+
 BOOST_AUTO_TEST_CASE(a_leaving_leader_hands_over_its_writes_and_its_vote) {
     lab here;
     here.bootstrap({disk, memory});
