@@ -69,12 +69,12 @@ void count(const test_node& peer, std::uint64_t amount = 1) {
     }
 }
 
-/// Two nodes with disks, whose logs keep few batches that nobody needs.
-struct logging_pair : test_cluster {
+/// Three nodes with disks, whose logs keep few batches that nobody needs.
+struct logging_trio : test_cluster {
     static constexpr std::size_t kept_bytes = 4096;
 
-    logging_pair() {
-        await([&] { return is_open(one) && is_open(two); }, 20s);
+    logging_trio() {
+        await([&] { return is_open(one) && is_open(two) && is_open(three); }, 20s);
     }
 
     [[nodiscard]] static node_options keeping_little(node_options given) {
@@ -94,6 +94,7 @@ struct logging_pair : test_cluster {
 
     const test_node& one = add(keeping_little(durable(1)));
     const test_node& two = add(keeping_little(durable(2, {"10.0.0.1:7000"})));
+    const test_node& three = add(keeping_little(durable(3, {"10.0.0.1:7000", "10.0.0.2:7000"})));
 };
 
 } // namespace
@@ -222,14 +223,14 @@ BOOST_AUTO_TEST_CASE(a_restarted_node_receives_only_what_has_changed) {
     BOOST_TEST(two->status().delta.transfers_joined == 0U);
 }
 
-BOOST_FIXTURE_TEST_CASE(the_log_evicts_the_batches_that_the_peer_has_on_disk, logging_pair) {
+BOOST_FIXTURE_TEST_CASE(the_log_evicts_the_batches_that_all_peers_have_on_disk, logging_trio) {
     write(100);
     world.run_for(10s);
     BOOST_TEST(one->status().buffered_bytes <= kept_bytes);
     BOOST_TEST(two->status().buffered_bytes <= kept_bytes);
 }
 
-BOOST_FIXTURE_TEST_CASE(the_log_keeps_the_batches_that_a_peer_loses_in_a_crash, logging_pair) {
+BOOST_FIXTURE_TEST_CASE(the_log_keeps_the_batches_that_a_peer_loses_in_a_crash, logging_trio) {
     world.stall_disk(two.machine(), 3s);
     write(100);
     BOOST_TEST_REQUIRE(unstable::objects(*two).size() == 100U);
