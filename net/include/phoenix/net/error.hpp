@@ -17,6 +17,7 @@
 
 #include <phoenix/config.hpp>
 
+#include <exception>
 #include <string>
 #include <system_error>
 #include <type_traits>
