@@ -77,6 +77,8 @@ struct inventory {
     /// The nodes that this node is taking off the list, which may include itself.
     std::vector<node_id> departing = {};
     std::vector<keyspace_inventory> spaces = {};
+    /// The members to which the node has a link that is not silent, and that the departing node does not relay.
+    std::vector<node_id> linked_otherwise = {};
 };
 
 /// By the node that has answered.

@@ -14,6 +14,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <ranges>
 #include <set>
 #include <utility>
 
@@ -72,10 +73,17 @@ departure_check::departure_check(const context& node)
 
 net::task<result<std::uint64_t>> departure_check::check(std::shared_ptr<const departure_plan> plan,
                                                         net::monotonic_time deadline) {
+    const bool is_leave = plan->node == node_.ordinary.self().node;
+    if (is_leave) {
+        const result<> unneeded = co_await until_not_needed_as_relay(deadline);
+        if (!unneeded) {
+            co_return unneeded;
+        }
+    }
     std::erase_if(plans_, [](const auto& each) { return each.expired(); });
     plans_.emplace_back(plan);
     inventory_query query{.node = plan->node, .departing = {plan->node}};
-    if (plan->node == node_.ordinary.self().node && take_inventory(query).spaces.empty()) {
+    if (is_leave && take_inventory(query).spaces.empty()) {
         co_return result<>(); // the other members have all ordinary objects anyway
     }
     const result<inventories> answers = co_await gather(*plan, &query, deadline);
@@ -99,17 +107,60 @@ net::task<result<std::uint64_t>> departure_check::check(std::shared_ptr<const de
     co_return verdict;
 }
 
+net::task<result<>> departure_check::until_not_needed_as_relay(net::monotonic_time deadline) {
+    const node_id self = node_.ordinary.self().node;
+    const inventory_query query{.node = self, .departing = {self}};
+    // After a join or a healed fault, a detour can come up before the direct link, which then replaces it within
+    // moments. But a relayed link also ends when one of its ends restarts, so only the ends can tell.
+    relayed_.insert_range(node_.sessions.relayed_links());
+    while (!relayed_.empty()) {
+        std::set<node_id> asked;
+        for (const auto& ends : relayed_) {
+            asked.insert_range(ends);
+        }
+        const result<inventories> round = co_await ask(std::ranges::to<std::vector>(asked), query, deadline);
+        const std::vector<node_id> members = node_.ordinary.others().other_members();
+        const auto reports = [&](node_id end, node_id other) {
+            const auto answer = round.value.find(end);
+            return answer != round.value.end() &&
+                   std::ranges::contains(answer->second.linked_otherwise, other);
+        };
+        // After a failure in one direction, one end still trusts the direct link.
+        std::erase_if(relayed_, [&](const auto& ends) {
+            const auto [lower, higher] = ends;
+            return !std::ranges::contains(members, lower) || !std::ranges::contains(members, higher) ||
+                   (reports(lower, higher) && reports(higher, lower));
+        });
+        relayed_.insert_range(node_.sessions.relayed_links());
+        if (relayed_.empty()) {
+            break;
+        }
+        if (deadline <= net::later(node_.loop.now(), inventory_retry_pause)) {
+            co_return result<>::rejected(
+                errc::unavailable,
+                fmt::format(
+                    "this node relays between nodes {}, or did so last, and may be their only way. If one of "
+                    "them is down, start or remove it. Otherwise repair their link; or stop this node once "
+                    "may-stop agrees, and remove it",
+                    fmt::join(*relayed_.begin(), " and ")));
+        }
+        co_await net::sleep_for(inventory_retry_pause);
+    }
+    co_return result<>();
+}
+
 net::task<result<inventories>> departure_check::gather(departure_plan plan, inventory_query* query,
                                                        net::monotonic_time deadline) {
     if (plan.mode == removal_mode::forced) {
         // A silent member vouches for nothing, and must leave time for the removal itself.
         const net::monotonic_time halfway = net::later(node_.loop.now(), (deadline - node_.loop.now()) / 2);
-        result<inventories> round = co_await ask_linked(*query, halfway);
+        result<inventories> round = co_await ask(node_.ordinary.others().members_and_self(), *query, halfway);
         co_return result<inventories>::ok(std::move(round.value));
     }
     for (;;) {
         const std::vector<node_id> members = node_.ordinary.others().other_members();
-        result<inventories> round = co_await ask_linked(*query, deadline);
+        result<inventories> round =
+            co_await ask(node_.ordinary.others().members_and_self(), *query, deadline);
         // A departure that has ended during the round is in no plan, but only some of the answers reflect it.
         if (!widen_query(*query, round.value) && round &&
             members == node_.ordinary.others().other_members()) {
@@ -124,9 +175,8 @@ net::task<result<inventories>> departure_check::gather(departure_plan plan, inve
     }
 }
 
-net::task<result<inventories>> departure_check::ask_linked(inventory_query query,
-                                                           net::monotonic_time deadline) {
-    std::vector<node_id> asked = node_.ordinary.others().members_and_self();
+net::task<result<inventories>> departure_check::ask(std::vector<node_id> asked, inventory_query query,
+                                                    net::monotonic_time deadline) {
     std::erase_if(asked, [this](node_id node) { return !node_.calls.link_to(node); });
     const codec::rpc_value body{crdt::encode(query)};
     std::vector<net::task<result<inventory>>> requests;
@@ -216,6 +266,12 @@ inventory departure_check::take_inventory(const inventory_query& query) const {
         const codec::member& known = row->second;
         found.incarnation = std::max({found.incarnation, known.incarnation, known.first_incarnation,
                                       known.is_removed() ? known.ban : 0});
+    }
+    for (const node_id other : ordinary.others().other_members()) {
+        const session* const link = node_.sessions.find(other);
+        if (link != nullptr && !link->is_silent() && link->relay() != query.node) {
+            found.linked_otherwise.push_back(other);
+        }
     }
     for (const auto& each : plans_) {
         if (const std::shared_ptr<const departure_plan> plan = each.lock()) {

@@ -13,11 +13,14 @@
 #include "cluster/departure_rules.hpp"
 #include "shard/placed_shards.hpp"
 #include "shard/shard.hpp"
+#include "transport/mesh.hpp"
 #include "transport/protocol_host.hpp"
 #include "transport/rpc_service.hpp"
 
+#include <array>
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <vector>
 
 namespace phoenix::replication::detail {
@@ -30,6 +33,7 @@ public:
         shard& ordinary;
         const placed_shards& placed;
         const protocol_host& protocols;
+        const mesh& sessions;
         rpc_service& calls;
         /// True if the node has restored members or changes from its disk.
         const bool& has_past;
@@ -42,12 +46,14 @@ public:
                                                          net::monotonic_time deadline);
 
 private:
+    /// Waits until the members whose link this node relays have another link. Rejected if `deadline` comes first.
+    [[nodiscard]] net::task<result<>> until_not_needed_as_relay(net::monotonic_time deadline);
     /// Repeats the query until all linked members have answered it, and it covers all departures that they report.
     [[nodiscard]] net::task<result<inventories>> gather(departure_plan plan, inventory_query* query,
                                                         net::monotonic_time deadline);
-    /// Asks each linked member once, and this node. A failure is that of one member; the value has the other answers.
-    [[nodiscard]] net::task<result<inventories>> ask_linked(inventory_query query,
-                                                            net::monotonic_time deadline);
+    /// Asks each of the nodes once, if it is linked. A failure is that of one node; the value has the other answers.
+    [[nodiscard]] net::task<result<inventories>> ask(std::vector<node_id> asked, inventory_query query,
+                                                     net::monotonic_time deadline);
     [[nodiscard]] result<> judge(const departure_plan& plan, const inventory_query& query,
                                  const inventories& answers) const;
 
@@ -58,6 +64,9 @@ private:
 
     const context node_;
     std::vector<std::weak_ptr<const departure_plan>> plans_;
+    /// The ends of the links that this node has relayed during a check, until both report another link. It outlasts the
+    /// check, or a second one would pass while an end is down.
+    std::set<std::array<node_id, 2>> relayed_;
     subscription serving_;
 };
 

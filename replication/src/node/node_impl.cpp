@@ -672,18 +672,7 @@ void node_impl::set_source(member_source& source) {
 
 net::task<result<std::uint64_t>> node_impl::check_departure(std::shared_ptr<const departure_plan> plan,
                                                             net::monotonic_time deadline) {
-    if (plan->node == self().node) {
-        // After a join or a healed fault, a detour can come up before the direct link. It then ends within moments.
-        const bool is_unused = co_await mesh_.until_not_relaying(deadline);
-        if (!is_unused) {
-            co_return result<>::rejected(
-                errc::unavailable,
-                "this node relays between members that have no direct link, and may be their only way: "
-                "repair the links that the verdict names, or stop this node once may-stop agrees, and "
-                "remove it");
-        }
-    }
-    co_return co_await departures_.check(std::move(plan), deadline);
+    return departures_.check(std::move(plan), deadline);
 }
 
 void node_impl::adopt(const codec::raft_member_list& list) {

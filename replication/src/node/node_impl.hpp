@@ -395,7 +395,7 @@ private:
     /// The share of each buffer. The `used` fields stay 0: status() fills them in.
     memory_status memory_;
     upgrade_coordinator upgrades_;
-    departure_check departures_{{loop_, shard_, placed_, protocols_, *rpc_.service(), has_past_}};
+    departure_check departures_{{loop_, shard_, placed_, protocols_, mesh_, *rpc_.service(), has_past_}};
     incarnation_keeper incarnations_{loop_, shard_, list_, clocks_, mesh_, work_, [this](bool is_fenced) {
                                          if (parts_.rooms != nullptr) {
                                              parts_.rooms->set_fenced(is_fenced);

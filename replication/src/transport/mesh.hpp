@@ -36,6 +36,7 @@
 #include "transport/session_host.hpp"
 #include "transport/session_opener.hpp"
 
+#include <array>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -131,10 +132,8 @@ public:
 
     [[nodiscard]] bool is_cut(node_id node) const { return state_.sessions.is_cut(node); }
 
-    /// Waits until this node relays no link of other members. Returns false if `deadline` comes first.
-    [[nodiscard]] net::task<bool> until_not_relaying(net::monotonic_time deadline) {
-        return relay_.until_unused(deadline);
-    }
+    /// Returns the two ends of each link that this node relays.
+    [[nodiscard]] std::vector<std::array<node_id, 2>> relayed_links() const { return relay_.joined_ends(); }
 
     /// Announces a bit of codec::feature in all later handshakes.
     void announce_feature(std::uint64_t bit) noexcept { state_.who.added_features |= bit; }

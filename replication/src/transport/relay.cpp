@@ -74,8 +74,14 @@ void relay::close(node_id end) noexcept {
     }
 }
 
-net::task<bool> relay::until_unused(net::monotonic_time deadline) {
-    return splice_ended_.until([this] { return state_.counters.relaying == 0; }, deadline);
+std::vector<std::array<node_id, 2>> relay::joined_ends() const {
+    std::vector<std::array<node_id, 2>> found;
+    for (const auto& each : splices_) {
+        if (each->is_joined.is_set()) {
+            found.push_back({std::ranges::min(each->ends), std::ranges::max(each->ends)});
+        }
+    }
+    return found;
 }
 
 net::task<> relay::run(std::shared_ptr<splice> which) {
@@ -93,10 +99,7 @@ net::task<> relay::run(std::shared_ptr<splice> which) {
 net::task<> relay::serve(splice* which) {
     co_await net::with_deadline(which->is_joined.wait(), state_.options.connect_deadline);
     ++state_.counters.relaying;
-    const scope_exit ended([this] {
-        --state_.counters.relaying;
-        splice_ended_.notify();
-    });
+    const scope_exit ended([this] { --state_.counters.relaying; });
     co_await net::when_any(copy(which, 0), copy(which, 1), until_idle(which));
 }
 

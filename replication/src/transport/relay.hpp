@@ -15,7 +15,6 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/turn_budget.hpp>
 
-#include "base/change_signal.hpp"
 #include "transport/mac.hpp"
 
 #include <array>
@@ -25,6 +24,7 @@
 #include <memory>
 #include <optional>
 #include <string_view>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -65,8 +65,8 @@ public:
     /// Ends all splices of a node.
     void close(node_id end) noexcept;
 
-    /// Waits until no splice joins two nodes. Returns false if `deadline` comes first.
-    [[nodiscard]] net::task<bool> until_unused(net::monotonic_time deadline);
+    /// Returns the two nodes of each splice that both have connected to, the lower one first.
+    [[nodiscard]] std::vector<std::array<node_id, 2>> joined_ends() const;
 
 private:
     struct splice {
@@ -87,7 +87,6 @@ private:
     /// Oldest first; at most session_options::splices_max.
     std::list<std::shared_ptr<splice>> splices_;
     net::turn_budget budget_;
-    change_signal splice_ended_;
 };
 
 } // namespace phoenix::replication

@@ -133,6 +133,44 @@ BOOST_AUTO_TEST_CASE(a_relay_waits_for_a_direct_link_that_is_about_to_return) {
     BOOST_TEST(here.await(third, list_of(third).leave()).is_ok());
 }
 
+BOOST_AUTO_TEST_CASE(a_relay_does_not_take_the_restart_of_an_end_for_the_return_of_the_direct_link) {
+    lab here;
+    here.bootstrap({disk, disk});
+    const test_node& third = here[3];
+    here.world.cut(here.machine(1), here.machine(2));
+    here.world.run_for(5s);
+    std::optional<result<std::uint64_t>> left;
+    here.spawn(third, list_of(third).leave(20s), &left);
+    here.world.run_for(1s);
+    here.restart(here[2]);
+    here.world.run_for(20s);
+    BOOST_TEST(is_outcome(left.value(), rejected, "this node relays between nodes 1 and 2"));
+    put(third, "late");
+}
+
+BOOST_AUTO_TEST_CASE(a_relay_refuses_to_leave_until_an_end_that_went_down_is_removed) {
+    lab here;
+    here.bootstrap({disk, disk});
+    const test_node& third = here[3];
+    here.world.cut(here.machine(1), here.machine(2));
+    here.world.run_for(5s);
+    here.world.after(1s, [&] { here.world.stop(here.machine(2)); });
+    for (int call = 0; call < 2; ++call) {
+        BOOST_TEST(is_outcome(here.await(third, list_of(third).leave()), rejected, "start or remove it"));
+    }
+    BOOST_TEST(here.await(third, list_of(third).remove(2)).is_ok());
+    BOOST_TEST(here.await(third, list_of(third).leave()).is_ok());
+}
+
+BOOST_AUTO_TEST_CASE(a_relay_does_not_trust_the_broken_link_that_a_detour_is_about_to_replace) {
+    lab here;
+    here.bootstrap({disk, disk});
+    const test_node& third = here[3];
+    here.world.cut(here.machine(1), here.machine(2));
+    BOOST_REQUIRE(here.world.run_until([&] { return third->status().sessions.relaying != 0; }, 5s));
+    BOOST_TEST(is_outcome(here.await(third, list_of(third).leave(5s)), rejected, "this node relays"));
+}
+
 BOOST_AUTO_TEST_CASE(a_node_that_has_left_reports_no_rollback) {
     lab here;
     here.bootstrap({disk, disk});
@@ -141,6 +179,9 @@ BOOST_AUTO_TEST_CASE(a_node_that_has_left_reports_no_rollback) {
     BOOST_REQUIRE(here.await(third, list_of(third).leave()).is_ok());
     here.world.run_for(20s);
     BOOST_TEST(!has_logged(third, "data_outdated"));
+    for (const node_id each : ids{1, 2, 3}) {
+        BOOST_TEST(!here[each].has_event("accept-rollback"), "node " << each);
+    }
     BOOST_TEST(is_outcome(here.await(third, list_of(third).until_joined()), rejected, "has left"));
 }
 

@@ -127,8 +127,8 @@ public:
     /// Before anything changes, a node with keyspaces asks the members whether its shards fit. It counts the other
     /// departures that are under way. Rejected with errc::memory_full if a member would exceed its memory limit.
     /// Rejected with errc::unavailable if a linked member does not answer in time, or, with a memory limit, if one is
-    /// not linked. A node that relays a link between two members first waits for the end of that link, which a direct
-    /// one usually replaces. It is rejected with the same error if the link outlasts the timeout.
+    /// not linked. A node that relays a link between two members first waits until they are linked in another way, or
+    /// one of them is removed. It is rejected with the same error if that takes longer than the timeout.
     ///
     /// Rejected if no other member can vote, or if only this one keeps its objects on disk, even if that comes about
     /// during the call; the node then accepts writes again. If the outcome is unknown, the node still refuses writes
