@@ -264,19 +264,19 @@ private:
 /// - `equals(theirs, slots)` compares two stores; `slots` maps my slots to theirs.
 /// - `clear(changes)` removes every dot.
 template <class S>
-concept dot_store =
-    std::copyable<S> && std::default_initializable<S> &&
-    requires(S& mine, const S& theirs, const join_scope& scope, dot_changes& changes, const slot_map& slots,
-             const causal_context& context, byte_writer& out, const slot_ranks& ranks, byte_reader& in) {
-        { theirs.empty() } -> std::same_as<bool>;
-        theirs.for_each_dot([](compact_dot) {});
-        mine.join(theirs, scope, changes);
-        mine.clear(changes);
-        { theirs.restricted(slots, context) } -> std::same_as<S>;
-        { theirs.equals(theirs, slots) } -> std::same_as<bool>;
-        theirs.write(out, ranks);
-        { S::read(in, context) } -> std::same_as<S>;
-    };
+concept dot_store = std::copyable<S> && std::default_initializable<S> &&
+                    requires(S& mine, const S& theirs, const join_scope& scope, dot_changes& changes,
+                             const slot_map& slots, const causal_context& context, byte_writer& out,
+                             const slot_ranks& ranks, byte_reader& in, void (*visit)(compact_dot)) {
+                        { theirs.empty() } -> std::same_as<bool>;
+                        theirs.for_each_dot(visit);
+                        mine.join(theirs, scope, changes);
+                        mine.clear(changes);
+                        { theirs.restricted(slots, context) } -> std::same_as<S>;
+                        { theirs.equals(theirs, slots) } -> std::same_as<bool>;
+                        theirs.write(out, ranks);
+                        { S::read(in, context) } -> std::same_as<S>;
+                    };
 
 /// A store with a fast path for joining a delta that is unseen, and has at most one live dot. `has_only(d)` is true if
 /// `d` is the store's only dot. In `join_new_dot(theirs, d)`, `d` has its slot translated to the receiving state's
