@@ -139,9 +139,9 @@ net::task<result<>> departure_check::until_not_needed_as_relay(net::monotonic_ti
             co_return result<>::rejected(
                 errc::unavailable,
                 fmt::format(
-                    "this node relays between nodes {}, or did so last, and may be their only way. If one of "
-                    "them is down, start or remove it. Otherwise repair their link; or stop this node once "
-                    "may-stop agrees, and remove it",
+                    "this node relays between nodes {}, or has done so, and they do not both report another "
+                    "link. If one of them is down, start or remove it. Otherwise repair their link; or stop "
+                    "this node once may-stop agrees, and remove it",
                     fmt::join(*relayed_.begin(), " and ")));
         }
         co_await net::sleep_for(inventory_retry_pause);

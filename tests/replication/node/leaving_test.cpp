@@ -23,6 +23,15 @@ namespace phoenix::replication::listed {
 
 namespace {
 
+/// Starts three members, and cuts the link of the first two. Returns the third, which relays between them.
+const test_node& bootstrap_with_relay(lab& here) {
+    here.bootstrap({disk, disk});
+    here.world.cut(here.machine(1), here.machine(2));
+    here.world.run_for(5s);
+    BOOST_REQUIRE(here[3]->status().sessions.relaying == 1U);
+    return here[3];
+}
+
 struct counting_handler final : causal::handler {
     void deliver(const causal::operation& /*next*/) override { ++delivered; }
 
@@ -112,10 +121,7 @@ BOOST_AUTO_TEST_CASE(a_node_without_its_directory_refuses_to_leave_and_keeps_tak
 
 BOOST_AUTO_TEST_CASE(a_relay_refuses_to_leave_until_the_direct_link_is_back) {
     lab here;
-    here.bootstrap({disk, disk});
-    const test_node& third = here[3];
-    here.world.cut(here.machine(1), here.machine(2));
-    here.world.run_for(5s);
+    const test_node& third = bootstrap_with_relay(here);
     BOOST_TEST(is_outcome(here.await(third, list_of(third).leave(5s)), rejected, "this node relays"));
     here.world.heal(here.machine(1), here.machine(2));
     here.world.run_for(20s);
@@ -124,21 +130,14 @@ BOOST_AUTO_TEST_CASE(a_relay_refuses_to_leave_until_the_direct_link_is_back) {
 
 BOOST_AUTO_TEST_CASE(a_relay_waits_for_a_direct_link_that_is_about_to_return) {
     lab here;
-    here.bootstrap({disk, disk});
-    const test_node& third = here[3];
-    here.world.cut(here.machine(1), here.machine(2));
-    here.world.run_for(5s);
+    const test_node& third = bootstrap_with_relay(here);
     here.world.heal(here.machine(1), here.machine(2));
-    BOOST_REQUIRE(third->status().sessions.relaying == 1U);
     BOOST_TEST(here.await(third, list_of(third).leave()).is_ok());
 }
 
 BOOST_AUTO_TEST_CASE(a_relay_does_not_take_the_restart_of_an_end_for_the_return_of_the_direct_link) {
     lab here;
-    here.bootstrap({disk, disk});
-    const test_node& third = here[3];
-    here.world.cut(here.machine(1), here.machine(2));
-    here.world.run_for(5s);
+    const test_node& third = bootstrap_with_relay(here);
     std::optional<result<std::uint64_t>> left;
     here.spawn(third, list_of(third).leave(20s), &left);
     here.world.run_for(1s);
@@ -150,10 +149,7 @@ BOOST_AUTO_TEST_CASE(a_relay_does_not_take_the_restart_of_an_end_for_the_return_
 
 BOOST_AUTO_TEST_CASE(a_relay_refuses_to_leave_until_an_end_that_went_down_is_removed) {
     lab here;
-    here.bootstrap({disk, disk});
-    const test_node& third = here[3];
-    here.world.cut(here.machine(1), here.machine(2));
-    here.world.run_for(5s);
+    const test_node& third = bootstrap_with_relay(here);
     here.world.after(1s, [&] { here.world.stop(here.machine(2)); });
     for (int call = 0; call < 2; ++call) {
         BOOST_TEST(is_outcome(here.await(third, list_of(third).leave()), rejected, "start or remove it"));
