@@ -10,7 +10,7 @@ endforeach()
 # Linked by name, a program's older xxHash could replace ours, and give other hashes than the peers compute.
 # A call into the library would also cost as much as hashing a short key.
 target_compile_definitions(phoenix_crdt PRIVATE XXH_INLINE_ALL)
-# At -Og, g++ refuses the forced inlining in xxHash 0.8.3.
+# At -Og, g++ refuses the forced inlining in xxHash 0.8.3 (tests/findings/xxhash-inlined-fails-at-og.sh).
 string(TOUPPER "${CMAKE_BUILD_TYPE}" build_type)
 if("${CMAKE_CXX_FLAGS} ${CMAKE_CXX_FLAGS_${build_type}}" MATCHES "-Og")
   target_compile_definitions(phoenix_crdt PRIVATE XXH_NO_INLINE_HINTS=1)

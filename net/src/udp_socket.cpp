@@ -57,7 +57,7 @@ void check_group(const endpoint& group, const endpoint& local, const udp_options
         refuse("the socket's port");
     }
     if (options.reuse_port) {
-        // findings/reuseport-gives-multicasts-to-strangers.sh
+        // tests/findings/reuseport-gives-multicasts-to-strangers.sh
         refuse("udp_options::reuse_address instead of reuse_port, with which Linux loses multicasts");
     }
     if (!serves_family(local, options, group.family())) {

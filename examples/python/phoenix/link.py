@@ -15,7 +15,8 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 import phoenix_generated as schema
 
 # Without NumPy, the generated code unpacks a vector one element at a time, which takes seconds for a megabyte. With it,
-# vectors hold numpy.uint64, which arithmetic can round to a float. This stand-in makes it call VectorTable instead.
+# vectors hold numpy.uint64, which arithmetic can round to a float. This stand-in makes it call VectorTable instead
+# (tests/findings/flatbuffers-python-numpy-changes-numbers.sh).
 schema.np = SimpleNamespace(ndarray=None)
 
 WIRE_VERSION = 20

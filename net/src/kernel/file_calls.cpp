@@ -38,7 +38,8 @@ int write_at(const write_at_op& writing) noexcept {
     if (writing.is_durable) {
         const int written =
             result_of([&] { return ::pwritev2(writing.descriptor, &data, 1, offset, RWF_DSYNC); });
-        // qemu-user lacks this call, and some sandboxes forbid it. Nothing was written then.
+        // qemu-user lacks this call (tests/findings/qemu-user-lacks-durable-writes.sh), and some sandboxes forbid it.
+        // Nothing was written then.
         if (written != -EOPNOTSUPP && written != -ENOSYS && written != -EPERM) {
             return written;
         }

@@ -92,7 +92,7 @@ void write_control(msghdr& header, int level, int type, const Info& info) noexce
 }
 
 /// Returns false if the socket has not joined the IPv6 group on this interface. Linux delivers a group from every
-/// interface on which any socket has joined it (findings/ipv6-groups-ignore-their-interface.sh). The kernel is asked,
+/// interface on which any socket has joined it (tests/findings/ipv6-groups-ignore-their-interface.sh). The kernel is asked,
 /// since it may have chosen the interface by its routes.
 bool is_member(int fd, const endpoint& group) noexcept {
     group_filter filter{};

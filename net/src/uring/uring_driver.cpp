@@ -256,7 +256,7 @@ private:
     // True if wake() was called since the last turn, as a worker thread does after each job.
     bool was_woken_ = false;
     // The waits for room in a descriptor. The ring's own poll would also end because the peer has ended its side,
-    // although nothing can be written yet (findings/io-uring-poll-for-output-ends-at-half-close.sh).
+    // although nothing can be written yet (tests/findings/io-uring-poll-for-output-ends-at-half-close.sh).
     const owned_fd epoll_ = detail::open_epoll();
     detail::poll_set polls_{epoll_.get()};
     bool polls_are_armed_ = false;
@@ -307,6 +307,8 @@ bool uring_driver::submit(op& operation) noexcept {
     case op_kind::recv_stream:
     case op_kind::connect:
         return submit_to_stream(operation);
+    // An accept in the ring would keep its port in use after the process has died
+    // (tests/findings/io-uring-listener-outlives-its-process.sh).
     case op_kind::accept:
     case op_kind::recv_from:
         return submit_when_readable(operation);
@@ -613,7 +615,8 @@ void uring_driver::enter(monotonic_time deadline) noexcept {
     nanoseconds left = time_left(deadline);
     // The kernel starts a timeout only after it has performed the submissions, and each send takes microseconds. So a
     // loop that is driven by its timers submits first, and computes the timeout afterwards. A loop that is driven by
-    // completions seldom reaches its timeout, and saves the second system call.
+    // completions seldom reaches its timeout, and saves the second system call
+    // (tests/findings/io-uring-timeout-starts-after-submission.sh).
     if (left == nanoseconds(0) || (has_timed_out_ && ::io_uring_sq_ready(&native) > 0)) {
         check_entered(::io_uring_submit_and_get_events(&native));
         if (left == nanoseconds(0)) {

@@ -12,7 +12,7 @@ void result<void>::throw_failure() const {
     throw std::system_error(error, reason);
 }
 
-// Not inline, since g++ -O0 would emit it in every source (findings/gcc-emits-unused-inline-coroutines.sh).
+// Not inline, since g++ -O0 would emit it in every source (tests/findings/gcc-emits-unused-inline-coroutines.sh).
 net::task<> or_throw(net::task<result<>> operation) {
     const result<> status = co_await std::move(operation);
     status.throw_if_failed();

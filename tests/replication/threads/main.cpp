@@ -10,7 +10,7 @@ bool name_the_module() {
 } // namespace
 
 /// libstdc++ counts the references to an exception in code that is not instrumented. So the sanitizer sees a race if one
-/// thread reads the exception of a future, and another one frees it: findings/tsan-reports-exception-of-future.sh.
+/// thread reads the exception of a future, and another one frees it: tests/findings/tsan-reports-exception-of-future.sh.
 // NOLINTNEXTLINE(bugprone-reserved-identifier,readability-identifier-naming): the sanitizer looks for this name
 extern "C" const char* __tsan_default_suppressions() {
     return "race:std::__exception_ptr::exception_ptr::_M_release\n";

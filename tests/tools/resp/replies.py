@@ -401,7 +401,7 @@ def compare_session(redis_port, peer_port, requests, protocol):
     for _ in range(150):
         words = requests.draw()
         if theirs.in_block and words[0] == "PEXPIRE" and words[-1] == "1":
-            continue # redis-server may delete the key at once: see findings/redis-key-expires-inside-multi.sh
+            continue # redis-server may delete the key at once: see tests/findings/redis-key-expires-inside-multi.sh
         sent.append(" ".join(words))
         compare_reply(ours, theirs, queued, words, sent, begun)
         if any(map(expires_at_once, queued if words == ["EXEC"] else [words])):

@@ -9,7 +9,8 @@
 //   co_await timer.async_wait(use_task);                                                // in a task
 //
 // The rules of asio_driver.hpp and bridge.hpp apply. A source that also uses standalone Asio chooses between the
-// functions in the namespaces boost_asio and standalone_asio.
+// functions in the namespaces boost_asio and standalone_asio. The two bridges have separate headers, since some versions
+// of these libraries cannot share a source (tests/findings/boost-asio-clashes-with-standalone-asio.sh).
 #pragma once
 
 #include <phoenix/net/detail/asio/basic_bridge.hpp>

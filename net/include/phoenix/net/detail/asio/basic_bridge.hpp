@@ -400,7 +400,8 @@ private:
 };
 
 /// Returns the executor for the steps of an operation: the one that is bound to the token, or else the task's loop. But
-/// the coroutine of asio::co_spawn stays on its own executor, and Asio does not always send a cancellation there.
+/// the coroutine of asio::co_spawn stays on its own executor, and Asio does not always send a cancellation there
+/// (tests/findings/asio-co-spawn-cancels-on-another-thread.sh).
 template <class Context, class... Results>
 auto executor_of_steps(const auto& initiation, const auto& token) {
     using first_result = std::tuple_element_t<0, std::tuple<Results..., void>>;

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Without optimization, g++ 12.2 (Debian 12) emits the body of an inline coroutine that nothing calls.
+# Without optimization, g++ 16.2 emits the body of an inline coroutine that nothing calls.
 #
 # Expected: an unused inline function leaves no code, so a header may define one that calls into a library which the
 # program does not link. That holds for an ordinary function. But g++ splits a coroutine into a ramp and a body, and
@@ -10,17 +10,13 @@
 #         coroutine -O0: undefined reference to `in_another_library()'
 #         coroutine -O2: links
 #
-# Needs Debian 12 with apt-get, dpkg-deb and g++-12. Installs into a temporary folder, and removes it.
-# Exits with 0 if g++ still behaves like this.
+# Needs g++ 16. Exits with 0 if g++ still behaves like this.
 set -euo pipefail
 export LC_ALL=C
 
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
-
-apt-get -qq -o APT::Sandbox::User=root download g++-12=12.2.0-14+deb12u1 >/dev/null
-dpkg-deb --extract g++-12*.deb root
 
 cat >function.cpp <<'END_OF_PROGRAM'
 void in_another_library();
@@ -46,7 +42,7 @@ int main() {}
 END_OF_PROGRAM
 for kind in function coroutine; do
     for level in -O0 -O2; do
-        if g++-12 -B "root/usr/lib/gcc/$(g++-12 -dumpmachine)/12" -std=c++20 $level $kind.cpp 2>errors; then
+        if g++ -std=c++23 $level $kind.cpp 2>errors; then
             echo "$kind $level: links"
         else
             echo "$kind $level: $(grep -o 'undefined reference.*' errors)"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# With libstdc++ 12.2 and its thread sanitizer (Debian 12), reading the exception of a std::future is reported as a data
+# With libstdc++ 16.2 and its thread sanitizer, reading the exception of a std::future is reported as a data
 # race if the promise is destroyed afterwards.
 #
 # Expected: no report. The program is correct, and the same program with a value instead of an exception has none. But
@@ -11,16 +11,12 @@
 #         exception: data race
 #         exception, with race:std::__exception_ptr::exception_ptr::_M_release suppressed: clean
 #
-# Needs Debian 12 with apt-get, dpkg-deb and g++-12. Installs into a temporary folder, and removes it.
-# Exits with 0 if the two libraries still behave like this.
+# Needs g++ 16. Exits with 0 if the two libraries still behave like this.
 set -euo pipefail
 
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
-
-apt-get -qq -o APT::Sandbox::User=root download {libstdc++6,libtsan2}=12.2.0-14+deb12u1 >/dev/null
-for package in *.deb; do dpkg-deb --extract "$package" root; done
 
 cat >future.cpp <<'END_OF_PROGRAM'
 #include <atomic>
@@ -52,14 +48,13 @@ int main(int, char** arguments) {
     return answer;
 }
 END_OF_PROGRAM
-g++-12 -std=c++20 -fsanitize=thread future.cpp -o future
-libraries="$PWD/root/usr/lib/$(g++-12 -print-multiarch)"
+g++ -std=c++23 -fsanitize=thread future.cpp -o future
 rule=race:std::__exception_ptr::exception_ptr::_M_release
 echo "$rule" >rules
 
 # verdict KIND [OPTIONS]: prints what the sanitizer says of the program.
 verdict() {
-    if LD_LIBRARY_PATH=$libraries TSAN_OPTIONS=${2:-} setarch -R ./future "$1" 2>report; then
+    if TSAN_OPTIONS=${2:-} setarch -R ./future "$1" 2>report; then
         echo clean
     else
         grep -o -m 1 "data race" report
