@@ -8,6 +8,7 @@
 #include <phoenix/net/parse_number.hpp>
 
 #include <algorithm>
+#include <charconv>
 #include <cstddef>
 #include <cstdint>
 #include <limits>
@@ -99,12 +100,11 @@ struct real_number {
         const double factor = unit == "k" ? 1e3 : unit == "m" ? 1e6 : unit == "g" ? 1e9 : 1;
         const std::string whole_part = digits.substr(0, digits.find_first_of(".eE"));
         const bool is_decimal = digits.starts_with('.') || net::try_parse_number<std::uint64_t>(whole_part);
-        // Before version 20, libc++ has no std::from_chars for double.
-        std::istringstream stream(digits);
-        stream.imbue(std::locale::classic());
         double number = 0;
+        const char* const end = digits.data() + digits.size();
+        const auto [stop, error] = std::from_chars(digits.data(), end, number);
         const bool is_valid =
-            is_decimal && stream >> number && stream.eof() && (unit.empty() || (has_unit && factor > 1));
+            is_decimal && error == std::errc() && stop == end && (unit.empty() || (has_unit && factor > 1));
         number *= factor;
         if (!is_valid || number < min || number > max) {
             throw std::invalid_argument(std::string("expected ") + expected + ", found '" + text + "'");

@@ -107,8 +107,7 @@ public:
             fill(to, from);
             return to;
         } else {
-            static_assert(sizeof(To) == 0,
-                          "convert() needs a function `To f(const From&)` for each type that changes");
+            static_assert(false, "convert() needs a function `To f(const From&)` for each type that changes");
         }
     }
 

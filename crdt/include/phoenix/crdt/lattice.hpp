@@ -123,9 +123,8 @@ void edit(T& state, const replica_id& here, T& delta, Edit&& edit) {
     } else if constexpr (requires { typename T::editor; }) {
         std::forward<Edit>(edit)(typename T::editor(state, here, delta));
     } else {
-        static_assert(sizeof(T) == 0,
-                      "edit() expects a type with an editor: use change(), whose function returns the "
-                      "delta, or give the type an editor (crdt/detail/state_editor.hpp)");
+        static_assert(false, "edit() expects a type with an editor: use change(), whose function returns the "
+                             "delta, or give the type an editor (crdt/detail/state_editor.hpp)");
     }
 }
 

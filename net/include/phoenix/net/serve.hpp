@@ -148,9 +148,8 @@ task<> serve(listener& door, Handler handler) {
 template <class Handler>
     requires(!connection_handler<Handler>)
 task<> serve(listener& /*door*/, Handler /*handler*/, serve_options /*options*/ = {}) {
-    static_assert(detail::never<Handler>,
-                  "serve expects a handler that takes its connection by value and returns a task: "
-                  "`task<> talk(stream peer)`");
+    static_assert(false, "serve expects a handler that takes its connection by value and returns a task: "
+                         "`task<> talk(stream peer)`");
     co_return;
 }
 

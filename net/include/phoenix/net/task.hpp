@@ -160,10 +160,6 @@ private:
     coroutine_record record_;
 };
 
-/// Always false. It depends on `T`, so a `static_assert` on it fails only when its template is instantiated.
-template <class T>
-inline constexpr bool never = false;
-
 /// The type that stores a result of type `T`: std::monostate for `void`, a pointer for a reference, otherwise `T`.
 template <class T>
 using stored = std::conditional_t<
@@ -328,15 +324,14 @@ public:
     }
 
     awaiter operator co_await() & {
-        static_assert(detail::never<T>,
-                      "await a task where it is created, as in `co_await work()`, or a named one as "
-                      "`co_await std::move(t)`: it can be awaited only once");
+        static_assert(false, "await a task where it is created, as in `co_await work()`, or a named one as "
+                             "`co_await std::move(t)`: it can be awaited only once");
         return std::move(*this).operator co_await();
     }
 
     template <std::same_as<T> Result>
     operator Result() && {
-        static_assert(detail::never<T>, "a task is not its result: write co_await before the call");
+        static_assert(false, "a task is not its result: write co_await before the call");
         return std::move(*this).operator co_await().await_resume();
     }
 

@@ -262,8 +262,8 @@ void put_values(view_sink& sink, Change change) {
 /// Gives advice for a read whose result would refer to a state that is no longer pinned.
 template <class T>
 void refuse_without_pin() noexcept {
-    static_assert(sizeof(T) == 0, "this result would outlive the state that it refers to: write "
-                                  "`const auto state = view.read();` first, and read from `state`");
+    static_assert(false, "this result would outlive the state that it refers to: write "
+                         "`const auto state = view.read();` first, and read from `state`");
 }
 
 } // namespace detail

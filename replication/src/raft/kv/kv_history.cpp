@@ -32,9 +32,7 @@ void kv_history::append(const kv_change& change) {
                               static_cast<std::uint32_t>(change.key.size()), change.kind};
     char* const out = last.bytes.data() + (end_ - last.begin);
     std::memcpy(out, &head, sizeof(head));
-    // std::ranges::copy would copy byte by byte (findings/libstdcxx-ranges-copy-byte-loop.sh).
-    change.key.copy(out + sizeof(head), change.key.size());
-    change.value.copy(out + sizeof(head) + change.key.size(), change.value.size());
+    std::ranges::copy(change.value, std::ranges::copy(change.key, out + sizeof(head)).out);
     end_ += size;
     room_ -= size;
 }

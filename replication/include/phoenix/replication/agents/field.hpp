@@ -4,8 +4,7 @@
 //       field<counter> request_count{policy::request_count};
 //       field<std::string> region{policy::configuration};
 //   };
-//   const auto increment = [](auto counter) { counter.increment(); };
-//   co_await or_throw(state.request_count.update(increment));
+//   co_await or_throw(state.request_count.update([](auto counter) { counter.increment(); }));
 //   co_await or_throw(state.region.set("north"));
 //   const result<std::string> region = co_await state.region.read();
 //   region.throw_if_failed();
@@ -458,8 +457,8 @@ public:
     // --- Frequent mistakes. Each of these functions is a compile error with advice.
 
     field(const T& /*initial*/) {
-        static_assert(net::detail::never<T>, "a field takes a policy, and has no initial value: write "
-                                             "field<T> name{policy::crdt}, and set() it later");
+        static_assert(false, "a field takes a policy, and has no initial value: write "
+                             "field<T> name{policy::crdt}, and set() it later");
     }
 
     field& operator=(const field& /*other*/) {
@@ -475,7 +474,7 @@ public:
 
     template <std::same_as<T> Value>
     operator Value() const {
-        static_assert(net::detail::never<T>, "a field is not its value: write co_await field.read()");
+        static_assert(false, "a field is not its value: write co_await field.read()");
         return T();
     }
 

@@ -191,8 +191,7 @@ public:
     template <class Count, class Period>
     net::task<result<receipt>> put(std::string_view key, std::string_view value,
                                    std::chrono::duration<Count, Period> /*time*/) {
-        static_assert(sizeof(Count) == 0,
-                      "write expiry::after(time) for a TTL, or call_options(time) for a timeout");
+        static_assert(false, "write expiry::after(time) for a TTL, or call_options(time) for a timeout");
         return put(key, value);
     }
 

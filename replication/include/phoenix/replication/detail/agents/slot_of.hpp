@@ -69,8 +69,8 @@ void refuse_change() {
 
 template <class T>
 void refuse_assignment() {
-    static_assert(net::detail::never<T>, "a field cannot be assigned: write co_await field.set(value), or "
-                                         "co_await field.update(function) for a CRDT");
+    static_assert(false, "a field cannot be assigned: write co_await field.set(value), or "
+                         "co_await field.update(function) for a CRDT");
 }
 
 /// Reads a field, and returns the result of `use(source)`.

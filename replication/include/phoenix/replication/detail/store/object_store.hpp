@@ -122,9 +122,8 @@ public:
     template <class T, class Change>
     void change(std::string_view key, Change&& change) {
         if constexpr (std::is_void_v<std::invoke_result_t<Change, T&, const crdt::replica_id&>>) {
-            static_assert(sizeof(T) == 0,
-                          "change() expects a function that returns the delta of its change, as in "
-                          "`return counter.increment(self);`: add `return`, or use edit()");
+            static_assert(false, "change() expects a function that returns the delta of its change, as in "
+                                 "`return counter.increment(self);`: add `return`, or use edit()");
         } else {
             change_object<T>(types_.at<T>(), key, nullptr,
                              [&](unpacked_object& /*object*/, T& state, T& pending) {
