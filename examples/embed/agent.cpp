@@ -55,51 +55,38 @@ void report(const std::string& action, const replication::result<>& result) {
 }
 
 net::task<> work(agent<worker_state>* worker, std::string job) {
-    // phoenix_check_coroutines allows only plain calls after co_await, so each lambda gets a name first.
-    const auto count = [](auto counter) {
-        counter.increment();
-    };
-    const auto record = [&](auto entries) {
-        entries.append(job);
-    };
-    replication::result<> result = co_await worker->request_count.update(count);
+    replication::result<> result =
+        co_await worker->request_count.update([](auto count) { count.increment(); });
     if (result) {
         result = co_await worker->last_result.set(job);
     }
     if (result) {
-        result = co_await worker->audit.update(record);
+        result = co_await worker->audit.update([&](auto entries) { entries.append(job); });
     }
     report(job, result);
 }
 
 net::task<> move_to(agent<worker_state>* worker, std::string region) {
-    const auto change = [&](configuration& next) {
-        next.region = region;
-    };
     // The first update waits until a new cluster has formed its Raft group, which can take several seconds.
-    const replication::result<> result = co_await worker->settings.update(change, 30s);
+    const auto result =
+        co_await worker->settings.update([&](configuration& next) { next.region = region; }, 30s);
     report("move " + region, result);
 }
 
 net::task<> cache_prices(agent<worker_state>* worker, std::string prices) {
-    const replication::result<> result = co_await worker->price_list.set(prices);
-    report("cache " + prices, result);
+    report("cache " + prices, co_await worker->price_list.set(prices));
 }
 
 // A call chooses its tier by choosing a field, since the fields of all tiers have the same type.
 net::task<> refund(agent<worker_state>* worker, int amount) {
     field<counter>& refunds = amount < 100 ? worker->own_refunds : worker->agreed_refunds;
-    const auto add = [amount](auto total) {
-        total.increment(amount);
-    };
-    const replication::result<> result = co_await refunds.update(add);
+    const auto result = co_await refunds.update([amount](auto total) { total.increment(amount); });
     report("refund " + std::to_string(amount), result);
 }
 
 net::task<> count_everywhere(server* at) {
     // A call can ask for more than the field's policy promises.
-    const replication::call_options everywhere(consistency_level::all, 20s);
-    const auto requests = co_await at->worker.request_count.read(everywhere);
+    const auto requests = co_await at->worker.request_count.read({consistency_level::all, 20s});
     std::cout << "  node " << at->node.self().node << " asks all nodes: requests "
               << requests.value_or_throw().value() << std::endl;
 }

@@ -106,10 +106,7 @@ int main(int argc, char** argv) try {
     options.bootstrap_expect = options.peers.size();
 
     std::optional<shared_state> state;
-    const auto open = [&state](node& here) {
-        state.emplace(here);
-    };
-    node_thread thread(options, {.before_run = open});
+    node_thread thread(options, {.before_run = [&state](node& here) { state.emplace(here); }});
     thread.wait_until_caught_up();
     thread.spawn([&](node&) { return run_janitor(*state, argv[1]); }).throw_if_failed();
 
@@ -117,7 +114,8 @@ int main(int argc, char** argv) try {
     server.new_task_queue = [] {
         return new httplib::ThreadPool(4);
     };
-    // The default is SO_REUSEPORT, with which a second process would silently share the port.
+    // The default is SO_REUSEPORT, with which a second process would silently share the port
+    // (tests/findings/httplib-shares-a-busy-port.sh).
     server.set_socket_options([](int socket) {
         const int on = 1;
         setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);

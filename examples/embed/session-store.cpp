@@ -29,14 +29,8 @@ public:
 
     net::task<> talk(net::stream client) {
         net::line_reader lines(client, 64UL * 1024);
-        for (;;) {
-            const auto line = co_await lines.next();
-            if (!line) {
-                co_return;
-            }
-            auto reply = co_await answer(*line);
-            reply += '\n';
-            co_await client.write(reply);
+        while (const auto line = co_await lines.next()) {
+            co_await client.write(co_await answer(*line) + '\n');
         }
     }
 
@@ -53,8 +47,7 @@ private:
 
         if (verb == "PUT" && lifetime > 0s) {
             const auto ends = replication::expiry::after(lifetime);
-            const auto written = co_await sessions_.update(put_, id, text, ends, on_two_disks);
-            co_return to_string(written);
+            co_return to_string(co_await sessions_.update(put_, id, text, ends, on_two_disks));
         }
         if (verb == "RENEW" && lifetime > 0s) {
             const auto renewed = co_await sessions_.expire_after<session>(id, lifetime, on_two_disks);
@@ -68,8 +61,7 @@ private:
             co_return found.value.empty() ? "none" : "ok " + *found.value.get();
         }
         if (verb == "DEL") {
-            const auto removed = co_await sessions_.remove<session>(id, on_two_disks);
-            co_return to_string(removed);
+            co_return to_string(co_await sessions_.remove<session>(id, on_two_disks));
         }
         co_return "rejected: expected PUT id seconds text, GET id, RENEW id seconds, or DEL id";
     }

@@ -15,17 +15,15 @@
 using namespace phoenix::net;
 
 task<> greet(stream peer, unsigned core) {
-    const std::string greeting = "hello from loop " + std::to_string(core) + "\n";
-    co_await peer.write(greeting);
+    co_await peer.write("hello from loop " + std::to_string(core) + "\n");
 }
 
 task<> serve_on(unsigned core, endpoint address) {
     loop& here = co_await this_loop();
     listener door(here, address, {.reuse_port = true}); // the kernel distributes the connections
-    const auto handler = [core](stream peer) {
-        return greet(std::move(peer), core);
-    };
-    co_await when_any(until_signal(), serve(door, handler)); // a signal wakes all loops
+    // A signal wakes all loops.
+    co_await when_any(until_signal(),
+                      serve(door, [core](stream peer) { return greet(std::move(peer), core); }));
 }
 
 void run_on_all_cores(const endpoint& address) {

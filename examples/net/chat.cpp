@@ -59,11 +59,7 @@ task<> hear(stream& peer, outbox& lines) {
 
 task<> talk(stream& peer, room& here) {
     line_reader lines(peer, longest_line);
-    for (;;) {
-        const auto line = co_await with_deadline(lines.next(), 5min);
-        if (!line) {
-            co_return;
-        }
+    while (const auto line = co_await with_deadline(lines.next(), 5min)) {
         here.say(std::string(*line) + '\n');
     }
 }
@@ -85,23 +81,13 @@ task<> take_part(room& here, stream peer) {
     }
 }
 
-struct handler {
-    room* where;
-
-    task<> operator()(stream peer) const { return take_part(*where, std::move(peer)); }
-};
-
 task<> server(endpoint address) {
     loop& here = co_await this_loop();
-    listener_options options;
-    options.unlink_existing = true; // removes a Unix socket that a crash left behind
-    listener door(here, address, options);
+    listener door(here, address, {.unlink_existing = true}); // removes a Unix socket that a crash left behind
     std::cout << "chat on " << door.local_endpoint().to_string() << std::endl;
-    serve_options limits;
-    limits.max_connections = 100;
     room all;
-    const handler each{&all};
-    co_await serve(door, each, limits);
+    co_await serve(door, [&all](stream peer) { return take_part(all, std::move(peer)); },
+                   {.max_connections = 100});
 }
 
 int main(int argc, char** argv) try {

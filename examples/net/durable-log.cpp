@@ -133,11 +133,7 @@ private:
 
 net::task<> talk(log_writer& log, net::stream peer) {
     net::line_reader lines(peer);
-    for (;;) {
-        const auto line = co_await lines.next();
-        if (!line) {
-            co_return;
-        }
+    while (const auto line = co_await lines.next()) {
         co_await log.append(*line);
         co_await peer.write("kept\n");
     }
@@ -148,17 +144,12 @@ net::task<> serve_log(net::endpoint where, std::string folder, std::vector<std::
     net::loop& here = co_await net::this_loop();
     // Open the port first. If another instance uses the port, opening fails after 2 s, before the log is touched.
     std::optional<net::listener> door;
-    const auto open = [&] {
-        door.emplace(here, where);
-    };
-    co_await net::until_free(open);
+    co_await net::until_free([&] { door.emplace(here, where); });
     net::file opened = co_await recover(folder, found);
     const std::uint64_t size = co_await opened.size();
     log_writer log(std::move(opened), size);
-    const auto handler = [&log](net::stream peer) {
-        return talk(log, std::move(peer));
-    };
-    co_await net::when_any(net::serve(*door, handler), log.run());
+    co_await net::when_any(net::serve(*door, [&log](net::stream peer) { return talk(log, std::move(peer)); }),
+                           log.run());
 }
 
 // --- The simulation.
@@ -172,8 +163,7 @@ net::task<> send_lines(net::sim::node& machine, std::vector<std::string>& acknow
             for (;;) {
                 const std::string line = "line " + std::to_string(machine.here().random());
                 co_await server.write(line + '\n');
-                const auto answer = co_await net::with_deadline(answers.next(), 2s);
-                if (!answer) {
+                if (!co_await net::with_deadline(answers.next(), 2s)) {
                     break;
                 }
                 acknowledged.push_back(line);

@@ -55,12 +55,11 @@ replication::node_options options(std::uint64_t id) {
 
 net::task<> race(replication::node& pit, replication::node& track) {
     pit.open<lap_times>("spa").update([](auto& laps, auto&) { return laps.drive("bob", 108'100); });
-    const auto drive = [](auto& laps, auto&) {
-        return laps.drive("ann", 107'300);
-    };
     auto spa = track.open<lap_times>("spa");
-    const auto sent = co_await spa.update(drive, replication::consistency_level::others(1));
-    std::cout << (sent ? "" : "the pit has not answered\n");
+    if (!co_await spa.update([](auto& laps, auto&) { return laps.drive("ann", 107'300); },
+                             replication::consistency_level::others(1))) {
+        std::cout << "the pit has not answered\n";
+    }
     std::cout << "drivers with a time: " << pit.open<lap_times>("spa")->best_ms.size() << '\n';
 }
 

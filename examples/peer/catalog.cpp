@@ -74,11 +74,7 @@ public:
     /// Answers the requests of one client, in order.
     net::task<> talk(net::stream client) {
         net::line_reader lines(client, 1024);
-        for (;;) {
-            const auto line = co_await lines.next();
-            if (!line) {
-                co_return;
-            }
+        while (const auto line = co_await lines.next()) {
             std::string reply;
             try {
                 const result<> done = co_await execute(*line, reply);
@@ -136,11 +132,8 @@ private:
         flatbuffers::FlatBufferBuilder builder;
         builder.ForceDefaults(true); // `phoenix-admin get` shows only the fields that are stored
         const auto table = CreateBackendDirect(builder, address.c_str(), release.c_str(), weight);
-        const auto change = [&](auto all) {
-            all.put(name, finish_table(builder, table));
-        };
-        const call_options on_most_disks(consistency_level::majority.durable(), timeout_);
-        co_return co_await backends_.update(change, on_most_disks);
+        co_return co_await backends_.update([&](auto all) { all.put(name, finish_table(builder, table)); },
+                                            {consistency_level::majority.durable(), timeout_});
     }
 
     net::task<result<>> remove(std::string name) {
@@ -153,8 +146,7 @@ private:
         if (!forgotten) {
             co_return forgotten;
         }
-        const call_options on_most_disks(consistency_level::majority.durable(), timeout_);
-        co_return co_await backends_.shrink(change, on_most_disks);
+        co_return co_await backends_.shrink(change, {consistency_level::majority.durable(), timeout_});
     }
 
     /// Waits for no other node, since reports are frequent, and the loss of one does little harm.
@@ -162,10 +154,9 @@ private:
         if (!backends_->contains(name)) {
             co_return result<>::rejected(errc::invalid_request, "this node knows no backend " + name);
         }
-        const auto change = [&](auto all) {
-            all.update(name, [&](auto peak) { peak.join(peak_load{connections}); });
-        };
-        co_return co_await peaks_.update(change, timeout_);
+        co_return co_await peaks_.update(
+            [&](auto all) { all.update(name, [&](auto peak) { peak.join(peak_load{connections}); }); },
+            timeout_);
     }
 
     /// Needs a majority, so that two sides of a partition cannot activate different releases.
@@ -175,8 +166,7 @@ private:
 
     /// Reads only this node's copies, so balancers get an answer during a partition, although it may be stale.
     net::task<result<>> route(std::string& rows) {
-        const auto active =
-            co_await settings_.read("release", call_options(consistency_level::local, timeout_));
+        const auto active = co_await settings_.read("release", {consistency_level::local, timeout_});
         if (!active) {
             co_return active;
         }

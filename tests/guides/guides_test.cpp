@@ -142,20 +142,18 @@ net::task<> use_levels(node& node) {
     hits.update([](auto count) { count.increment(); });
     co_await or_throw(node.until_durable());
 
-    const auto increment = [](auto count) {
-        count.increment();
-    };
-    const auto written = co_await hits.update(increment, call_options(consistency_level::majority, 1s));
+    const auto written =
+        co_await hits.update([](auto count) { count.increment(); }, {consistency_level::majority, 1s});
     if (!written) {
         std::cerr << to_string(written) << '\n';
     }
     BOOST_TEST(written.is_ok());
 
     co_await settle();
-    const auto fresh = co_await node.read_barrier(call_options(consistency_level::majority, 1s));
-    if (fresh) {
+    if (co_await node.read_barrier({consistency_level::majority, 1s})) {
         std::cout << hits->value() << '\n';
     }
+    const auto fresh = co_await node.read_barrier({consistency_level::majority, 1s});
     BOOST_TEST(fresh.is_ok());
     BOOST_TEST(hits->value() == 6);
 
@@ -175,12 +173,9 @@ net::task<> use_stock(node& node) {
     bool is_sold = false;
 
     auto tea = node.open<crdt::bounded_counter<0>>("tea");
-    const result<> acquired = co_await tea.acquire(2, 1s);
-    if (acquired) {
-        const auto sell = [](auto items) {
-            items.decrement(2);
-        };
-        const auto sold = co_await tea.update(sell, call_options(consistency_level::majority, 1s));
+    if (co_await tea.acquire(2, 1s)) {
+        const auto sold =
+            co_await tea.update([](auto items) { items.decrement(2); }, {consistency_level::majority, 1s});
         is_sold = sold.is_ok();
     }
     BOOST_TEST(is_sold);
@@ -228,8 +223,7 @@ net::task<> run_jobs(raft::kv jobs, const raft::kv::held_lease& held) {
         const std::string claim = "claim/" + job.key;
         raft::kv::transaction take;
         take.expect(job.key, job.revision).expect(claim, raft::kv::absent).put(claim, "", held.lease());
-        const auto taken = co_await jobs.commit(take, patient);
-        if (taken) {
+        if (co_await jobs.commit(take, patient)) {
             co_await run_job(job.value);
             raft::kv::transaction finish;
             // A job that was submitted again meanwhile stays.
@@ -511,10 +505,8 @@ net::task<> use_upgrade(node& node) {
 net::task<> use_keyspace(node& node) {
     using basket = set<std::string>;
     keyspace& carts = node.open_keyspace({.name = "carts", .shards = 8, .factor = 3});
-    const auto put = [](auto items, const std::string& item) {
-        items.add(item);
-    };
-    const auto add = carts.define<basket, std::string>("add", put);
+    const auto add = carts.define<basket, std::string>(
+        "add", [](auto items, const std::string& item) { items.add(item); });
     co_await settle();
 
     const consistency_level majority = consistency_level::majority;
@@ -603,8 +595,7 @@ net::task<> use_causal(node& node) {
 net::task<> add_three(client& client) {
     co_await client.caught_up();
     const auto hits = client.open<counter>("hits");
-    const crdt::counter_operations::increment three{3};
-    const result<> written = co_await hits.update(three);
+    const result<> written = co_await hits.update(crdt::counter_operations::increment{3});
     written.throw_if_failed();
     std::cout << hits->value() << '\n'; // includes the write
 }
@@ -624,10 +615,8 @@ net::task<> use_client(node& node) {
 net::task<> write_to_peer(node& node) {
     co_await node.caught_up();
     auto basket = node.open<cart>("basket");
-    const auto add = [](auto items) {
-        items.add("oolong");
-    };
-    const auto written = co_await basket.update(add, call_options(consistency_level::others(1), 60s));
+    const auto written =
+        co_await basket.update([](auto items) { items.add("oolong"); }, {consistency_level::others(1), 60s});
     written.throw_if_failed();
 }
 
@@ -679,10 +668,7 @@ std::string slow_hash(const std::string& password) {
 }
 
 net::task<bool> is_right_password(std::string password, std::string hash) {
-    const auto check = [&] {
-        return slow_hash(password) == hash;
-    };
-    co_return co_await net::offload(check);
+    co_return co_await net::offload([&] { return slow_hash(password) == hash; });
 }
 
 net::task<> echo_datagrams(net::udp_socket& socket) {
@@ -856,10 +842,8 @@ BOOST_AUTO_TEST_CASE(another_thread_writes_through_the_loop) {
     node_thread thread(options);
     const view<counter> hits = thread.view_of<counter>("hits");
     const auto count_hit = [](node& node) {
-        const auto increment = [](auto count) {
-            count.increment();
-        };
-        return node.open<counter>("hits").update(increment, consistency_level::majority);
+        return node.open<counter>("hits").update([](auto count) { count.increment(); },
+                                                 consistency_level::majority);
     };
     const result<> counted = thread.call(count_hit).get();
     BOOST_TEST((counted && thread.flush() && hits->value() == 1));

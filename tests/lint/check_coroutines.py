@@ -1,10 +1,8 @@
-"""The coroutine law: co_await is used only in forms that g++ compiles correctly.
+"""The coroutine law: no code has a form of co_await that g++ 16 miscompiles, and no lambda with captures is a coroutine.
 
-The forms are `co_await x;`, `auto r = co_await x;` (or another declaration with `=`), `r = co_await x;` and
-`co_return co_await x;`, where `x` contains no brace, lambda, `?:`, `&&` or `||`. In addition, a lambda with captures
-must not be a coroutine, `co_await` must not be inside a test or assertion macro, and `await_suspend` must return void
-or bool, not a coroutine handle. docs/reference/building.md lists the known faults. The law also forbids similar forms, which
-older versions of g++ miscompiled. Each form has a fixture.
+An expression with co_await or co_yield must contain no `?:`, `&&` or `||`, except in the body of a lambda, since g++ may
+run the side that should be skipped. The condition of `do` must not await, since `continue` would skip it.
+tests/findings/gcc-miscompiles-co-await.sh shows both faults, and tests/net/await_forms_test.cpp runs the allowed forms.
 """
 
 import re
@@ -15,130 +13,114 @@ import tree
 # Some of these file extensions do not occur in this tree, but other projects run this law on their own sources.
 CPLUSPLUS = (".hpp", ".cpp", ".h", ".cc", ".hh", ".cxx", ".hxx")
 
-AWAIT = re.compile(r"(?<!operator )\bco_await\b")
-DIRECTIVE = re.compile(r"^[ \t]*#(?:\\\n|[^\n])*", re.MULTILINE)
+AWAIT = re.compile(r"(?<!operator )\bco_(?:await|yield)\b")
 COROUTINE_WORD = re.compile(r"(?<!operator )\bco_(?:await|return|yield)\b")
-MACRO = re.compile(r"\b(?:BOOST_[A-Z_]+|[A-Z]+_ASSERT)\s*(?=\()")
-
-# The text that may precede co_await in its statement, such as `auto r =`. Labels and headers such as `if (x)`
-# are removed before this check.
-DECLARATION_OR_ASSIGNMENT = re.compile(r"(?:\[\[[^\]]*\]\]\s*)*\*?[A-Za-z_](?:[\w:<>,.&*\s]|->)*(?<=\w)\s*=")
-RETURN = re.compile(r"co_return")
-# An operand without its argument lists: names joined by `::`, `.` and `->`, possibly dereferenced.
-OPERAND = re.compile(r"[*&]?\s*(?:\w|::|\.|->|\(\)|\s)+")
-# Matches text that ends with a name or a closing bracket. A `[` after such text begins a subscript. Any other `[`
-# begins a lambda.
-SUBSCRIPTED = re.compile(r"[\w)\]]\s*\Z")
+DIRECTIVE = re.compile(r"^[ \t]*#(?:\\\n|[^\n])*", re.MULTILINE)
+DEFINITION = re.compile(r"\s*#\s*define\s+\w+(?:\([^)]*\))?")
+BRACKET = re.compile(r"[][(){}]")
 LAST_WORD = re.compile(r"(?:\w+|\S|)\Z")
-# The space distinguishes `a && b` from the type `T&&`.
-BRANCH = re.compile(r"\?|\s&&|\|\|")
-OPERATOR_WORDS = re.compile(r"\b(?:and|or|not|xor|bitand|bitor|not_eq|new|delete|throw|sizeof|co_yield|co_return)\b")
 
-OPENING = {")": "(", "]": "[", "}": "{"}
-FORMS = "expected one of `co_await x;`, `auto r = co_await x;`, `r = co_await x;`, `co_return co_await x;`"
+# PHOENIX_ASSERT expands to `?:`. In a type, `&&` precedes one of the listed tokens.
+BRANCH = re.compile(r"\?|\|\||&&(?!\s*(?:[>),]|\.\.\.\s*[>,]))|\b(?:and|or|PHOENIX_ASSERT)\b")
+
+# The following patterns match the text of outline().
+CONTROL = r"\b(?:if(?:\s+constexpr)?|for|while|switch|catch)\s*"
+HEADER = re.compile(CONTROL + r"\Z")
+BEFORE_STATEMENT = re.compile(
+    rf"(?:\s*(?:{CONTROL}\(\s*\)|(?:else|do|try)\b|\{{\s*\}}|\[\s*\]|(?:case\b(?:[^:]|::)*|\w+\s*):(?!:)))*")
+# A type and a name, as in `T&& name =`, `auto& [key, value] :` or `auto&& name{`.
+DECLARATION = re.compile(r"(?!\s*(?:co_\w+|throw)\b)[^=?]*?(?:[\w>)]\s+\w+|[\w>)\s][*&]+\s*\w+|\bauto[\s&]*\[\s*\])\s*(?:=(?!=)|:(?!:))"
+                         r"|[\w\s]*\bauto\s*&&")
+NEXT_DECLARATOR = re.compile(r",[\s*&]*\w+\s*=(?!=)")
+DO_LOOP = re.compile(r"\bdo\b.*?[;}]\s*while\s*(?=\()", re.DOTALL)
 
 
 def matching(code, position):
     """Returns the position of the bracket that closes the one at `position`, or the end of the code."""
     depth = 0
-    for place in range(position, len(code)):
-        if code[place] in "([{":
-            depth += 1
-        elif code[place] in ")]}":
-            depth -= 1
-            if depth == 0:
-                return place
+    for bracket in BRACKET.finditer(code, position):
+        depth += 1 if bracket[0] in "([{" else -1
+        if depth == 0:
+            return bracket.start()
     return len(code) - 1
 
 
-def statement_start(code, position):
-    """Returns the start of the statement at `position`: just after the previous `;`, `{` or `}` that is not inside
-    brackets. Parentheses that enclose `position` are ignored."""
+def enclosing(code, position):
+    """Yields the positions of the open brackets around `position`, from the inside out."""
     depth = 0
     for place in range(position - 1, -1, -1):
-        char = code[place]
-        if char in ")]":
+        if code[place] in ")]}":
             depth += 1
-        elif char in "([":
-            depth = max(depth - 1, 0)
-        elif char == "}" and depth > 0:
-            depth += 1
-        elif char == "{" and depth > 0:
+        elif code[place] in "([{" and depth > 0:
             depth -= 1
-        elif char in ";{}" and depth == 0:
-            return place + 1
-    return 0
+        elif code[place] in "([{":
+            yield place
 
 
-def without_headers(prefix):
-    """Strips leading labels, the keywords `else` and `do`, and the headers of `if`, `for`, `while` and `switch`."""
-    while True:
-        prefix = prefix.strip()
-        label = re.match(r"(?:case\b(?:[^?:]|::)*|default\s*|[A-Za-z_]\w*\s*):(?!:)", prefix)
-        word = re.match(r"(?:else|do)\b|\[\[(?:un)?likely\]\]", prefix)
-        header = re.match(r"(?:if(?:\s+constexpr)?|for|while|switch)\s*(?=\()", prefix)
-        if label or word:
-            prefix = prefix[(label or word).end():]
-        elif header and matching(prefix, header.end()) < len(prefix) - 1:
-            prefix = prefix[matching(prefix, header.end()) + 1:]
-        elif header and prefix.endswith(")") and matching(prefix, header.end()) == len(prefix) - 1 and balanced(prefix):
-            prefix = ""
-        else:
-            return prefix
+def blanked(code, start, end):
+    return code[:start] + tree.blank(code[start:end]) + code[end:]
 
 
-def balanced(text):
-    return text.count("(") == text.count(")")
-
-
-def without_arguments(operand):
-    """Replaces each argument list of the operand by `()`, and removes subscripts and template arguments."""
+def outline(code):
+    """Blanks the contents of all brackets. A block that holds statements becomes a single `;`."""
     text, place = "", 0
-    while place < len(operand):
-        if operand[place] == "(":
-            end = matching(operand, place)
-            text += "()"
-            place = end + 1
-        elif operand[place] == "[":
-            place = matching(operand, place) + 1
-        else:
-            text += operand[place]
-            place += 1
-    arguments = re.compile(r"(?<=\w)\s*<[\w\s:,.*&()]*>")
-    while arguments.search(text):
-        text = arguments.sub("", text)
-    return text.strip()
+    while opening := BRACKET.search(code, place):
+        start, end = opening.start(), matching(code, opening.start())
+        is_block = opening[0] == "{" and ";" in code[start:end]
+        text += code[place:start] + (" " * (end - start) + ";" if is_block else opening[0].ljust(end - start) + code[end])
+        place = end + 1
+    return text + code[place:]
 
 
-def judge_await(code, position):
-    """Returns an error message about the co_await at `position`, or None."""
-    prefix = without_headers(code[statement_start(code, position):position]).replace("decltype(auto)", "auto")
-    place, depth = position + len("co_await"), 0
-    while place < len(code):
-        char = code[place]
-        if char == "{" or (char == "[" and not SUBSCRIPTED.search(code, position + len("co_await"), place)):
-            return f"a '{char}' in the operand of co_await: move the operand to a statement of its own first"
-        if depth > 0 and (branch := BRANCH.match(code, place)):
-            return f"a '{branch[0].strip()}' in the operand of co_await, which may evaluate both sides: use a variable"
-        if char in "([":
-            depth += 1
-        elif char in ")}]":
-            if depth == 0:
-                return f"co_await inside a larger expression: {FORMS}"
-            depth -= 1
-        elif char == ";" and depth == 0:
-            break
-        place += 1
-    if prefix and not RETURN.fullmatch(prefix) and not DECLARATION_OR_ASSIGNMENT.fullmatch(prefix):
-        return f"co_await after '{' '.join(prefix.split())[-40:]}': {FORMS}"
-    operand = without_arguments(code[position + len("co_await"):place])
-    if not OPERAND.fullmatch(operand) or OPERATOR_WORDS.search(operand):
-        return f"an operator beside co_await: {FORMS}"
-    return None
+def scope_of(code, position):
+    """Returns the start and the end of the innermost block, or header of a statement, around `position`."""
+    for opening in enclosing(code, position):
+        closing = matching(code, opening)
+        is_header = code[opening] == "(" and HEADER.search(code[:opening].rstrip()[-40:])
+        if is_header or code[opening] == "{" and ";" in code[opening:closing]:
+            return opening + 1, closing
+    return 0, len(code)
+
+
+def full_expression(code, position):
+    """Returns the text that C++ evaluates as one unit with the code at `position`."""
+    first, last = scope_of(code, position)
+    code, position = code[first:last], position - first
+    text = outline(code) + ";"
+    end = text.index(";", position)
+    start = BEFORE_STATEMENT.match(text, text.rfind(";", 0, position) + 1, position).end()
+    if declaration := DECLARATION.match(text, start, position):
+        start = declaration.end()
+        for declarator in NEXT_DECLARATOR.finditer(text, start, end):
+            if declarator.start() > position:
+                return code[start:declarator.start()]
+            start = declarator.end()
+    return code[start:end]
+
+
+def is_condition_of_do(code, position):
+    header, _ = scope_of(code, position)
+    if not code[:header].rstrip("( \n").endswith("while"):
+        return False
+    first, last = scope_of(code, header - 1)
+    text = outline(code[first:last])
+    loops = (DO_LOOP.match(text, word.start()) for word in re.finditer(r"\bdo\b", text))
+    return any(loop and first + loop.end() + 1 == header for loop in loops)
+
+
+def check_awaits(code):
+    """Checks code whose lambdas are blanked."""
+    for word in AWAIT.finditer(code):
+        if branch := BRANCH.search(full_expression(code, word.start())):
+            yield word.start(), (f"'{branch[0]}' in an expression with {word[0]}: g++ may run the side that should be skipped; "
+                                 "use `if`, or store that part in a variable first")
+        elif is_condition_of_do(code, word.start()):
+            yield word.start(), (f"{word[0]} in the condition of `do`: g++ skips it after `continue`; "
+                                 "use `while`, or await in the body")
 
 
 def lambdas(code):
-    """Yields each lambda as (position, capture list, (start, end) of the body)."""
+    """Yields each lambda as the positions of the brackets around its captures and its body."""
     for match in re.finditer(r"\[", code):
         start = match.start()
         if code.startswith("[[", start) or code[start - 1:start] == "[":
@@ -149,7 +131,6 @@ def lambdas(code):
                                             and not (word == "&" and not re.search(r"\bauto\s*&+\s*$", code[:start]))):
             continue  # a subscript, a declarator or a structured binding
         end = matching(code, start)
-        captures = code[start + 1:end].strip()
         rest = re.compile(r"\s*").match(code, end + 1).end()
         if code[rest:rest + 1] == "<":
             rest = code.find(">", rest) + 1
@@ -162,59 +143,36 @@ def lambdas(code):
         body = re.compile(r"[^;{}]*?\{").match(code, rest)
         if body:
             opening = body.end() - 1
-            yield start, captures, (opening, matching(code, opening))
+            yield start, end, opening, matching(code, opening)
 
 
-def check_lambdas(code):
-    every = list(lambdas(code))
-    for start, captures, (opening, closing) in every:
-        if not captures:
-            continue
+def check_code(code):
+    """Checks the body of each lambda apart from the code around it. Its captures belong to that code."""
+    outer = code
+    end_of_last = -1
+    for start, captures_end, opening, closing in lambdas(code):
+        if start < end_of_last:
+            continue  # inside another lambda
+        end_of_last = closing
+        outer = blanked(outer, captures_end + 1, closing + 1)
         body = code[opening:closing + 1]
-        for _, _, (inner, inner_end) in every:
-            if opening < inner and inner_end < closing:
-                body = body[:inner - opening] + " " * (inner_end + 1 - inner) + body[inner_end + 1 - opening:]
-        if COROUTINE_WORD.search(body):
+        yield from ((opening + position, message) for position, message in check_code(body))
+        captures = " ".join(code[start + 1:captures_end].split())
+        for _, _, inner, inner_end in lambdas(body):
+            body = blanked(body, inner, inner_end + 1)
+        if captures and COROUTINE_WORD.search(body):
             yield start, (f"a capturing lambda [{captures}] is a coroutine: its captures die with the lambda; "
                           "pass parameters by value")
-
-
-def check_macros(code):
-    for match in MACRO.finditer(code):
-        arguments = code[match.end():matching(code, match.end()) + 1]
-        for word in AWAIT.finditer(arguments):
-            yield match.end() + word.start(), f"co_await inside {match[0].strip()}: store the result in a variable first"
-
-
-def check_await_suspend(code):
-    for match in re.finditer(r"\bawait_suspend\s*(?=\()", code):
-        after = code[matching(code, match.end()) + 1:]
-        trailing = re.match(r"[\sa-z()]*->\s*([\w:]+)", after)
-        before = code[statement_start(code, match.end() - 1):match.end()]
-        if re.search(r"(?:(?:\.|->)\s*|\breturn\s+)await_suspend\s*$", before) or "=" in before:
-            continue  # a call, not a declaration
-        words = re.sub(r"\b(?:public|private|protected)\s*:(?!:)|\[\[[^\]]*\]\]|\b(?:inline|constexpr|static|template)\b", " ",
-                       before[:before.rindex("await_suspend")])
-        result = trailing[1] if trailing else " ".join(re.sub(r"<.*>", "", words).replace("<", " ").split()[-1:])
-        if result.split("::")[-1] not in ("void", "bool") and not result == "":
-            yield match.start(), (
-                f"await_suspend returns '{result}': expected void or bool, since symmetric transfer overflows the stack below -O2")
+    yield from check_awaits(outer)
 
 
 def check_text(source):
     code = tree.strip_literals(source)
     for directive in DIRECTIVE.finditer(code):
-        for word in AWAIT.finditer(directive[0]):
-            yield directive.start() + word.start(), "co_await inside a macro definition: write a function instead"
-    code = DIRECTIVE.sub(lambda m: tree.blank(m[0]), code)
-    in_macros = dict(check_macros(code))
-    yield from in_macros.items()
-    for match in AWAIT.finditer(code):
-        complaint = judge_await(code, match.start())
-        if complaint and match.start() not in in_macros:
-            yield match.start(), complaint
-    yield from check_lambdas(code)
-    yield from check_await_suspend(code)
+        if name := DEFINITION.match(directive[0]):
+            for position, message in check_code(directive[0][name.end():].replace("\\", " ")):
+                yield directive.start() + name.end() + position, message
+    yield from check_code(DIRECTIVE.sub(lambda directive: tree.blank(directive[0]), code))
 
 
 def check(root, files):

@@ -60,7 +60,7 @@ int main(int count, char** arguments) {
 """)
     (work / "mistaken.cc").write_text("""#include <phoenix/net/sleep.hpp>
 phoenix::net::task<bool> is_ready();
-phoenix::net::task<> wait() { while (!co_await is_ready()) {} }
+phoenix::net::task<> wait(bool is_needed) { while (is_needed && !co_await is_ready()) {} }
 """)
     # Conan prefers configuration files to modules. Snappy's own file names its target differently.
     run(options.cmake, "-S", Path(__file__).parent, "-B", work / "build", "-G", "Ninja",
@@ -71,7 +71,7 @@ phoenix::net::task<> wait() { while (!co_await is_ready()) {} }
 
     refused = subprocess.run([options.cmake, "--build", str(work / "build"), "--target", "mistaken"],
                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    if refused.returncode == 0 or "mistaken.cc:3: co_await inside a larger expression" not in refused.stdout:
+    if refused.returncode == 0 or "mistaken.cc:3: '&&' in an expression with co_await" not in refused.stdout:
         sys.exit(f"{refused.stdout}\nexpected phoenix_check_coroutines() to refuse line 3 of mistaken.cc")
 
     try_recorded_programs(options, include, headers, work / "build")

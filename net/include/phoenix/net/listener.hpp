@@ -24,8 +24,7 @@ namespace phoenix::net {
 /// Calls `open` every 20 ms until it succeeds. Retries only on `address_in_use`, and for at most `patience`.
 ///
 ///   std::optional<listener> door;
-///   const auto open = [&] { door.emplace(here, endpoint::any_v4(7000)); };
-///   co_await until_free(open);
+///   co_await until_free([&] { door.emplace(here, endpoint::any_v4(7000)); });
 ///
 /// `kill` returns before the process has ended, and a process with much memory takes a while to end. A program that is
 /// started without waiting for that end finds its address in use.

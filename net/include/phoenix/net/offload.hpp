@@ -1,10 +1,7 @@
 // Runs blocking work on a worker thread, while the loop continues with its other tasks.
 //
 //   task<bool> is_right_password(std::string password, std::string hash) {
-//       const auto check = [&] {
-//           return slow_hash(password) == hash;
-//       };
-//       co_return co_await offload(check);
+//       co_return co_await offload([&] { return slow_hash(password) == hash; });
 //   }
 #pragma once
 

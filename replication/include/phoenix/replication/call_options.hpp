@@ -1,6 +1,6 @@
 // The options of every call that waits for other nodes or for a disk, whatever kind of state it uses.
 //
-//   const auto written = co_await hits.update(increment, call_options(consistency_level::majority, 50ms));
+//   const auto written = co_await hits.update(increment, {consistency_level::majority, 50ms});
 //   const auto found = co_await carts.read<cart>("cart:17", consistency_level::majority);
 //   const auto region = co_await worker.region.read(1s);
 //   const auto color = co_await settings.read("color");
@@ -17,9 +17,9 @@ namespace phoenix::replication {
 
 inline constexpr net::nanoseconds default_timeout = std::chrono::seconds(5);
 
-/// A level or a duration converts to call_options. It has constructors because phoenix_check_coroutines() forbids
-/// braces in the operand of co_await (docs/reference/building.md). A call fails with errc::invalid_options for an
-/// option that it cannot honour; docs/reference/README.md lists the options that each kind of state takes.
+/// A level or a duration converts to call_options, which therefore is no aggregate. A call fails with
+/// errc::invalid_options for an option that it cannot honour; docs/reference/README.md lists the options that each
+/// kind of state takes.
 struct call_options {
     constexpr call_options() noexcept = default;
 

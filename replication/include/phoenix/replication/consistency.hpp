@@ -1,7 +1,6 @@
 // Consistency levels and causal tokens: the guarantees for which a read or a write can wait.
 //
-//   const auto increment = [](auto counter) { counter.increment(); };
-//   const result<acknowledgements> written = co_await hits.update(increment, consistency_level::majority);
+//   const auto written = co_await hits.update([](auto counter) { counter.increment(); }, consistency_level::majority);
 //   if (!written) { std::cerr << to_string(written); }       // the write stays, and is still sent to the other nodes
 //
 //   const auto fresh = co_await other.read_barrier(consistency_level::majority);      // on any node

@@ -7,8 +7,7 @@
 //   names.update([](auto set) { set.add("ann"); });
 //   const subscription watching = names.on_change([](const auto& all, const auto& event) { ... });
 //   names.remove();
-//   const auto add_bob = [](auto set) { set.add("bob"); };
-//   const result<acknowledgements> written = co_await names.update(add_bob, consistency_level::majority);
+//   const auto written = co_await names.update([](auto set) { set.add("bob"); }, consistency_level::majority);
 //   written.throw_if_failed();
 //   auto visits = node.open<counter>("visits");
 //   visits.update([](auto counter) { counter.increment(); });
