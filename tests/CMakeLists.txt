@@ -8,11 +8,11 @@ endforeach()
 if(PHOENIX_TESTS)
   set(folders ${PHOENIX_TEST_FOLDERS})
   if(NOT folders)
-    set(folders net codec crdt replication replication/threads guides simulation examples
+    set(folders net codec crdt replication replication/threads guides simulation examples stored_data
       tools/resp tools/admin tools/bench tools/deploy lint models)
   endif()
   if(NOT PHOENIX_EXAMPLES)
-    list(FILTER folders EXCLUDE REGEX "^(simulation|examples|tools/)")
+    list(FILTER folders EXCLUDE REGEX "^(simulation|examples|stored_data|tools/)")
   endif()
   foreach(folder IN LISTS folders)
     add_subdirectory(${folder})
