@@ -5,6 +5,8 @@ run the side that should be skipped. The condition of `do` must not await, since
 tests/findings/gcc-miscompiles-co-await.sh shows both faults, and tests/net/await_forms_test.cpp runs the allowed forms.
 """
 
+import functools
+import itertools
 import re
 import sys
 
@@ -16,9 +18,15 @@ CPLUSPLUS = (".hpp", ".cpp", ".h", ".cc", ".hh", ".cxx", ".hxx")
 AWAIT = re.compile(r"(?<!operator )\bco_(?:await|yield)\b")
 COROUTINE_WORD = re.compile(r"(?<!operator )\bco_(?:await|return|yield)\b")
 DIRECTIVE = re.compile(r"^[ \t]*#(?:\\\n|[^\n])*", re.MULTILINE)
+CONDITIONAL = re.compile(r"^[ \t]*#[ \t]*(if 0 *$|if|el|endif)(?:\\\n|[^\n])*", re.MULTILINE)
 DEFINITION = re.compile(r"\s*#\s*define\s+\w+(?:\([^)]*\))?")
 BRACKET = re.compile(r"[][(){}]")
-LAST_WORD = re.compile(r"(?:\w+|\S|)\Z")
+PUNCTUATION = re.compile(r"[][(){};]")
+
+# After these, `[` starts a subscript, a declarator or a structured binding. A keyword is no name.
+BEFORE_SUBSCRIPT = re.compile(r"(?:\b(?!(?:co_\w+|return|else|do|and|or|not)\Z)\w+|[])]|\bauto(?:\s+const)?\s*&+)\Z")
+SURELY_CAPTURES = re.compile(r"\[(?:[&=]?\]|[&=],|this\b)")
+AFTER_CAPTURES = re.compile(r"\s*(?:[<({]|\[\[|->|(?:mutable|noexcept|constexpr|static)\b)")
 
 # PHOENIX_ASSERT expands to `?:`. In a type, `&&` precedes one of the listed tokens.
 BRANCH = re.compile(r"\?|\|\||&&(?!\s*(?:[>),]|\.\.\.\s*[>,]))|\b(?:and|or|PHOENIX_ASSERT)\b")
@@ -35,6 +43,7 @@ NEXT_DECLARATOR = re.compile(r",[\s*&]*\w+\s*=(?!=)")
 DO_LOOP = re.compile(r"\bdo\b.*?[;}]\s*while\s*(?=\()", re.DOTALL)
 
 
+@functools.lru_cache
 def matching(code, position):
     """Returns the position of the bracket that closes the one at `position`, or the end of the code."""
     depth = 0
@@ -61,6 +70,7 @@ def blanked(code, start, end):
     return code[:start] + tree.blank(code[start:end]) + code[end:]
 
 
+@functools.lru_cache
 def outline(code):
     """Blanks the contents of all brackets. A block that holds statements becomes a single `;`."""
     text, place = "", 0
@@ -100,7 +110,7 @@ def full_expression(code, position):
 
 def is_condition_of_do(code, position):
     header, _ = scope_of(code, position)
-    if not code[:header].rstrip("( \n").endswith("while"):
+    if not code[:header].rstrip("( \t\n").endswith("while"):
         return False
     first, last = scope_of(code, header - 1)
     text = outline(code[first:last])
@@ -121,29 +131,18 @@ def check_awaits(code):
 
 def lambdas(code):
     """Yields each lambda as the positions of the brackets around its captures and its body."""
-    for match in re.finditer(r"\[", code):
-        start = match.start()
-        if code.startswith("[[", start) or code[start - 1:start] == "[":
+    for match in re.finditer(r"(?<!\[)\[(?!\[)", code):
+        start, end = match.start(), matching(code, match.start())
+        if not AFTER_CAPTURES.match(code, end + 1):
             continue
-        word = LAST_WORD.search(code[:start].rstrip()[-80:])[0]
-        keyword = word in ("return", "co_return", "co_await", "co_yield", "case", "else", "do", "and", "or", "not", "in")
-        if word in ("auto", "operator") or (word and (word[-1].isalnum() or word[-1] in "_)]&") and not keyword
-                                            and not (word == "&" and not re.search(r"\bauto\s*&+\s*$", code[:start]))):
-            continue  # a subscript, a declarator or a structured binding
-        end = matching(code, start)
-        rest = re.compile(r"\s*").match(code, end + 1).end()
-        if code[rest:rest + 1] == "<":
-            rest = code.find(">", rest) + 1
-            while rest and rest < len(code) and code[rest].isspace():
-                rest += 1
-        if code[rest:rest + 1] == "(":
-            rest = matching(code, rest) + 1
-        elif not re.match(r"\{|->|mutable\b|noexcept\b|constexpr\b|static\b|requires\b", code[rest:rest + 10]):
+        before = code[:start].rstrip()[-80:]
+        if BEFORE_SUBSCRIPT.search(before) and not (before.endswith(")") and SURELY_CAPTURES.match(code, start)):
             continue
-        body = re.compile(r"[^;{}]*?\{").match(code, rest)
-        if body:
-            opening = body.end() - 1
-            yield start, end, opening, matching(code, opening)
+        mark = PUNCTUATION.search(code, end + 1)
+        while mark and mark[0] in "([":
+            mark = PUNCTUATION.search(code, matching(code, mark.start()) + 1)
+        if mark and mark[0] == "{":
+            yield start, end, mark.start(), matching(code, mark.start())
 
 
 def check_code(code):
@@ -166,8 +165,21 @@ def check_code(code):
     yield from check_awaits(outer)
 
 
+def without_other_branches(code):
+    """Blanks `#if 0`, and each `#else` or `#elif` that opens or closes the same blocks as the branch before it."""
+    opened_before = 0
+    for first, last in itertools.pairwise(CONDITIONAL.finditer(code)):
+        opened = code.count("{", first.end(), last.start()) - code.count("}", first.end(), last.start())
+        is_dead = first[1].startswith("if 0") and opened == 0
+        is_repeated = first[1] == "el" and opened == opened_before != 0
+        if (is_dead or is_repeated) and last[1] in ("el", "endif"):
+            code = blanked(code, first.end(), last.start())
+        opened_before = opened
+    return code
+
+
 def check_text(source):
-    code = tree.strip_literals(source)
+    code = without_other_branches(tree.strip_literals(source))
     for directive in DIRECTIVE.finditer(code):
         if name := DEFINITION.match(directive[0]):
             for position, message in check_code(directive[0][name.end():].replace("\\", " ")):
