@@ -2,6 +2,10 @@ cmake_minimum_required(VERSION 4.4)
 file(STRINGS common/include/phoenix/config.hpp version REGEX "^#define PHOENIX_VERSION_(MAJOR|MINOR|PATCH) ")
 string(REGEX MATCHALL "[0-9]+" version "${version}")
 list(JOIN version . version)
+if(CMAKE_SOURCE_DIR STREQUAL CMAKE_CURRENT_SOURCE_DIR)
+  # CMake's default is -O3. docs/reference/building.md compares the two. This must precede project().
+  set(CMAKE_CXX_FLAGS_RELEASE "-O2 -DNDEBUG" CACHE STRING "Flags of the build type Release")
+endif()
 project(phoenix VERSION ${version} LANGUAGES C CXX
   DESCRIPTION "Typed state that stays consistent across many machines")
 
@@ -18,6 +22,8 @@ set(PHOENIX_TEST_FOLDERS "" CACHE STRING "The folders of tests/ to build, such a
 cmake_dependent_option(PHOENIX_BENCHMARKS "Add the target phoenix_benchmarks: benchmarks of Phoenix and of rival programs" ${PROJECT_IS_TOP_LEVEL}
   "NOT PHOENIX_NET_ONLY" OFF)
 cmake_dependent_option(PHOENIX_EXAMPLES "Build the examples and the tools" ${PROJECT_IS_TOP_LEVEL} "NOT PHOENIX_NET_ONLY" OFF)
+# The tests need the gateway.
+cmake_dependent_option(PHOENIX_GATEWAY "Build and install phoenix-peer, the gateway for Redis clients" OFF "NOT PHOENIX_TESTS" ON)
 option(PHOENIX_INSTALL "Add install rules for the libraries, the headers and the package" ${PROJECT_IS_TOP_LEVEL})
 cmake_dependent_option(PHOENIX_FUZZERS "Build the libFuzzer targets (clang)" OFF "NOT PHOENIX_NET_ONLY" OFF)
 option(PHOENIX_HEADER_CHECKS "Check that each header compiles alone" OFF)

@@ -43,9 +43,11 @@ endif()
 
 find_program(PHOENIX_CCACHE ccache)
 if(PHOENIX_CCACHE AND PROJECT_IS_TOP_LEVEL AND NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
-  # CCACHE_SLOPPINESS allows precompiled headers. CCACHE_DEPEND avoids running the preprocessor twice.
+  # CCACHE_SLOPPINESS allows precompiled headers. CCACHE_DEPEND avoids running the preprocessor twice. With
+  # CCACHE_BASEDIR and relocatable batches, all clones share one cache.
   set(launcher env CCACHE_DEPEND=1 CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime
-    "${PHOENIX_CCACHE}")
+    "CCACHE_BASEDIR=${PROJECT_SOURCE_DIR}" "${PHOENIX_CCACHE}")
+  set(CMAKE_UNITY_BUILD_RELOCATABLE ON)
   set(CMAKE_CXX_COMPILER_LAUNCHER "${launcher}")
 endif()
 
@@ -97,8 +99,8 @@ target_compile_options(phoenix_warnings INTERFACE
   $<$<AND:$<NOT:$<BOOL:${CMAKE_UNITY_BUILD}>>,$<COMPILE_LANG_AND_ID:CXX,Clang>>:-Wshadow>
   # g++ reports false positives in inlined standard and Boost containers.
   $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread>
-  # At -O3, g++ also reports false positives in code that concatenates strings.
-  $<$<AND:$<CONFIG:Release>,$<COMPILE_LANG_AND_ID:CXX,GNU>>:-Wno-restrict -Wno-stringop-overread -Wno-maybe-uninitialized>
+  # At -O3, which a parent project may choose, g++ also reports false positives in code that concatenates strings.
+  $<$<AND:$<NOT:$<BOOL:${PROJECT_IS_TOP_LEVEL}>>,$<COMPILE_LANG_AND_ID:CXX,GNU>>:-Wno-restrict -Wno-maybe-uninitialized>
   # A unity build #includes all sources, and g++ warns about anonymous namespaces in included files.
   $<$<AND:$<BOOL:${CMAKE_UNITY_BUILD}>,$<COMPILE_LANG_AND_ID:CXX,GNU>>:-Wno-subobject-linkage>
   $<$<COMPILE_LANGUAGE:C>:-Wall -Wextra>)
@@ -193,6 +195,41 @@ endfunction()
 function(phoenix_leave_unoptimized)
   foreach(target IN LISTS ARGN)
     target_compile_options(${target} PRIVATE $<$<CONFIG:Quick>:-O0>)
+  endforeach()
+endfunction()
+
+# phoenix_optimize(TARGET LEVEL NAME...): where the build would use -O2, compiles some sources together, at this level.
+# A name is a path below src/ without .cpp, or a folder. The level Os halves the code; use it only for sources that no
+# write, read or message passes through.
+function(phoenix_optimize target level)
+  get_target_property(sources ${target} SOURCES)
+  set(chosen "")
+  foreach(name IN LISTS ARGN)
+    set(found ${sources})
+    list(FILTER found INCLUDE REGEX "^(src|\\.)/${name}(\\.cpp$|/)")
+    if(NOT found)
+      message(FATAL_ERROR "expected a source or a folder ${name} in ${target}")
+    endif()
+    list(APPEND chosen ${found})
+  endforeach()
+  string(TOUPPER "${CMAKE_BUILD_TYPE}" type)
+  string(REGEX REPLACE ".*(-O[^ ]*).*" "\\1" usual "${CMAKE_CXX_FLAGS} ${CMAKE_CXX_FLAGS_${type}}")
+  if(NOT usual STREQUAL "-O2" OR NOT CMAKE_UNITY_BUILD)
+    return()
+  endif()
+  # CMake puts no source with options of its own into a batch, so this makes the batches.
+  set_source_files_properties(${chosen} PROPERTIES HEADER_FILE_ONLY ON)
+  list(TRANSFORM chosen REPLACE "(.+)" "#include \"\\1\"\n")
+  list(LENGTH chosen count)
+  math(EXPR last "${count} - 1")
+  foreach(first RANGE 0 ${last} 64)
+    list(SUBLIST chosen ${first} 64 lines)
+    list(JOIN lines "" lines)
+    set(batch "${CMAKE_CURRENT_BINARY_DIR}/${target}_${level}_${first}.cpp")
+    file(CONFIGURE OUTPUT "${batch}" CONTENT "${lines}" @ONLY)
+    target_sources(${target} PRIVATE "${batch}")
+    set_source_files_properties("${batch}" PROPERTIES
+      COMPILE_OPTIONS -${level} INCLUDE_DIRECTORIES "${CMAKE_CURRENT_SOURCE_DIR}" SKIP_UNITY_BUILD_INCLUSION ON)
   endforeach()
 endfunction()
 

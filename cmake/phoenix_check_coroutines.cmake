@@ -14,7 +14,7 @@ function(phoenix_check_coroutines target)
   get_target_property(listed ${target} SOURCES)
   set(sources "")
   foreach(source IN LISTS listed)
-    if(source MATCHES "\\.(hpp|cpp|h|cc|hh|cxx|hxx)$" AND NOT source MATCHES "\\$<")
+    if(source MATCHES "\\.(hpp|cpp|h|cc|hh|cxx|hxx|cppm|ixx|ipp|inl)$" AND NOT source MATCHES "\\$<")
       cmake_path(ABSOLUTE_PATH source BASE_DIRECTORY "${folder}" OUTPUT_VARIABLE path)
       # Like CMake, this looks for a generated file in the build folder.
       if(NOT EXISTS "${path}")

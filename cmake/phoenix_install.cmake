@@ -1,5 +1,4 @@
-# Installs phoenix-peer, phoenix-bench, phoenix-admin, the libraries, the public headers as
-# <phoenix/net/...>, and the package that docs/reference/building.md describes.
+# Installs the programs, the libraries, the public headers as <phoenix/net/...>, and the package that docs/reference/building.md describes.
 include(CMakePackageConfigHelpers)
 include(phoenix_pkg_config)
 set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME development)
@@ -8,7 +7,10 @@ set(package_dir "${CMAKE_INSTALL_LIBDIR}/cmake/phoenix")
 get_property(libraries GLOBAL PROPERTY PHOENIX_LIBRARIES)
 set(programs "")
 if(PHOENIX_EXAMPLES)
-  set(programs phoenix-peer phoenix-bench phoenix-admin)
+  set(programs phoenix-bench phoenix-admin)
+  if(PHOENIX_GATEWAY)
+    list(APPEND programs phoenix-peer)
+  endif()
 endif()
 # `cmake --install` does not build anything, and fails if a file is missing. So missing files are built first.
 add_custom_target(phoenix_installed DEPENDS ${libraries} ${programs})

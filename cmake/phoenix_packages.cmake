@@ -35,6 +35,11 @@ set(CPACK_STRIP_FILES ON)
 set(CPACK_RESOURCE_FILE_LICENSE "${PROJECT_SOURCE_DIR}/LICENSE")
 set(CPACK_DEB_COMPONENT_INSTALL ON)
 set(CPACK_COMPONENTS_ALL programs development)
+if(NOT PHOENIX_GATEWAY)
+  file(WRITE "${PROJECT_BINARY_DIR}/debian/refusal.cmake"
+    "message(FATAL_ERROR \"expected the gateway for the package phoenix-peer: configure with -DPHOENIX_GATEWAY=ON\")\n")
+  set(CPACK_PROJECT_CONFIG_FILE "${PROJECT_BINARY_DIR}/debian/refusal.cmake")
+endif()
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 
 set(CPACK_DEBIAN_PROGRAMS_PACKAGE_NAME phoenix-peer)

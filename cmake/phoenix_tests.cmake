@@ -47,7 +47,7 @@ endfunction()
 function(phoenix_test_program target)
   add_executable(${target} ${ARGN})
   target_link_libraries(${target} PRIVATE phoenix_warnings)
-  target_compile_options(${target} PRIVATE -O0 $<$<CONFIG:RelWithDebInfo>:-g0>)
+  target_compile_options(${target} PRIVATE -O0)
   # Without this, a twentieth of the functions that g++ emits at -O0 are copies of std::move and std::forward.
   target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-ffold-simple-inlines>)
 endfunction()

@@ -21,6 +21,7 @@
 
 #include <chrono>
 #include <cstdio>
+#include <cstdlib>
 #include <filesystem>
 #include <future>
 #include <optional>
@@ -219,8 +220,8 @@ std::string output_of(const std::string& command) {
 }
 
 std::string why_no_gdb() {
-    if (!std::filesystem::exists(__FILE__)) {
-        return "the source tree, which has the script for gdb, has moved";
+    if (std::getenv("PHOENIX_SOURCE") == nullptr) {
+        return "PHOENIX_SOURCE does not name the source tree, which has the script for gdb";
     }
     if (output_of("gdb -batch -nx -ex 'python print(6 * 7)'") != "42\n") {
         return "gdb with Python is not installed";
@@ -230,7 +231,8 @@ std::string why_no_gdb() {
 
 /// Throws unless the script prints exactly `expected`. `--readnever` hides the debug information.
 void expect_from_gdb(const std::string& target, const std::string& expected) {
-    const auto script = std::filesystem::path(__FILE__).parent_path() / "../../../net/phoenix-gdb.py";
+    const char* const source = std::getenv("PHOENIX_SOURCE");
+    const auto script = std::filesystem::path(source != nullptr ? source : "") / "net/phoenix-gdb.py";
     const std::string output = output_of("gdb -batch -nx --readnever -x '" + script.string() +
                                          "' -ex 'echo <' -ex phoenix-tasks -ex 'echo >' " + target);
     expect(output.contains("<" + expected + ">"), "expected\n" + expected + "from gdb, but found\n" + output);
