@@ -15,5 +15,9 @@ foreach(recording IN LISTS recordings)
   string(REGEX REPLACE ".*/([^/]+/[^/]+)\\.tar\\.xz$" "stored_data/\\1" name "${recording}")
   phoenix_command_test(${name} "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/stored_data.py" check
     "$<TARGET_FILE:warehouse>" "${recording}")
-  set_tests_properties(${name} PROPERTIES SKIP_RETURN_CODE 77 COST 10)
+  set_tests_properties(${name} PROPERTIES COST 10)
+  # These have snapshots in each algorithm. Continuous integration requires all three libraries.
+  if(name MATCHES "/fixed-" AND NOT (PHOENIX_HAS_LZ4 AND PHOENIX_HAS_SNAPPY AND PHOENIX_HAS_ZSTD))
+    set_tests_properties(${name} PROPERTIES DISABLED ON)
+  endif()
 endforeach()

@@ -6,7 +6,7 @@ from pathlib import Path
 
 sys.path.insert(1, str(Path(__file__).resolve().parents[1] / "support"))
 
-from judge import expect, skip  # noqa: E402
+from judge import expect  # noqa: E402
 from peers.processes import HOST, Cluster, Failed, Process, free_ports, within  # noqa: E402
 
 # The recordings depend on these values.
@@ -37,8 +37,6 @@ class Warehouse(Process):
     def ask(self, *words):
         """Returns the lines of the reply as a dictionary."""
         if not self.is_running():
-            if "--snapshot-compression" in self.log_text():
-                skip("expected a build with all compression algorithms")
             raise Failed(f"{self.name} ended with status {self.process.returncode}:\n{self.log_text()[-3000:]}")
         try:
             with socket.create_connection((HOST, self.port), PATIENCE_SECONDS) as connection:

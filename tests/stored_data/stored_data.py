@@ -24,6 +24,7 @@ from cluster import (
     PATIENCE_SECONDS,
     WRITE_ON,
     Failed,
+    Refused,
     Warehouses,
     differences,
     expect,
@@ -57,7 +58,10 @@ def repeatable(node):
 
 def on_disk(node):
     """Returns the values that a node knows without its peers."""
-    return node.listing("objects") | {name: text for name, text in node.ask("status").items() if name.startswith("members")}
+    members = {name: text for name, text in node.ask("status").items() if name.startswith("members")}
+    if members.get("members who vote") == "0":
+        raise Refused(f"expected {node.name} to have read its Raft log")
+    return node.listing("objects") | members
 
 
 def write(node, generation, step, number, verbs=("write", "alone", "together")):
@@ -277,7 +281,9 @@ def record(program, admin, folder, kind, ending):
         pack(draft, files)
         for stage, nodes, read in observe(program, draft, plan):
             found = until_agreed(nodes, read)
-            wrong = differences(written if stage == "together" else plan["stages"].get(stage, found), found)
+            # Leases end with a restore.
+            restored = without(written, " days", "leased in kv", "leased in kv revision")
+            wrong = differences(({"together": written, "restored": restored} | plan["stages"]).get(stage, found), found)
             expect(not wrong, f"expected the stage '{stage}' of {recording.name} to keep all values, found {wrong[:8]}")
             plan["stages"][stage] = found
     pack(recording, files | {"values.json": json.dumps(plan, indent=1).encode()})

@@ -157,6 +157,8 @@ int main(int argc, char** argv) {
 
     daemon_options options{.name = "warehouse"};
     options.node.field_shards = 4;
+    // The clock of a machine that opens a recording may be earlier than its writes.
+    options.node.tuning.store.clock.future_max = std::chrono::years(50);
     options.add_flags = [&](flag_set& flags) {
         flags.add("--serve", address, "ADDRESS:PORT at which requests arrive");
         flags.add("--snapshot-early", snapshots_early, "Write snapshots after a few writes");
