@@ -13,7 +13,7 @@ import sys
 import tree
 
 # Some of these file extensions do not occur in this tree, but other projects run this law on their own sources.
-CPLUSPLUS = (".hpp", ".cpp", ".h", ".cc", ".hh", ".cxx", ".hxx")
+CPLUSPLUS = (".hpp", ".cpp", ".h", ".cc", ".hh", ".cxx", ".hxx", ".cppm", ".ixx", ".ipp", ".inl")
 
 AWAIT = re.compile(r"(?<!operator )\bco_(?:await|yield)\b")
 COROUTINE_WORD = re.compile(r"(?<!operator )\bco_(?:await|return|yield)\b")

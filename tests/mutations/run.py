@@ -6,6 +6,7 @@ patch also or only has a line "Test: FOLDER/SUITE". It is then enough that this 
 """
 
 import argparse
+import datetime
 import filecmp
 import os
 import re
@@ -93,8 +94,12 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("names", nargs="*", metavar="NAME", help="patches to try, without .patch (default: all)")
     parser.add_argument("--check", action="store_true", help="only check that the patches still apply")
+    parser.add_argument("--sample", type=int, metavar="N", help="try only N patches; each day continues after the last one")
     given = parser.parse_args()
     patches = [HERE / f"{name}.patch" for name in given.names] or sorted(HERE.glob("*.patch"))
+    if given.sample:
+        first = datetime.date.today().toordinal() * given.sample % len(patches)
+        patches = (patches[first:] + patches[:first])[:given.sample]
     if given.check and not shutil.which("patch"):
         print("skipped: expected the program patch")
         sys.exit(77)
