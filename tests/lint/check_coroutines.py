@@ -123,7 +123,7 @@ def check_awaits(code):
     for word in AWAIT.finditer(code):
         if branch := BRANCH.search(full_expression(code, word.start())):
             yield word.start(), (f"'{branch[0]}' in an expression with {word[0]}: g++ may run the side that should be skipped; "
-                                 "use `if`, or store that part in a variable first")
+                                 "write the branch as an `if` statement")
         elif is_condition_of_do(code, word.start()):
             yield word.start(), (f"{word[0]} in the condition of `do`: g++ skips it after `continue`; "
                                  "use `while`, or await in the body")

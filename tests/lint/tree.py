@@ -148,6 +148,8 @@ def main(what, check, prove=None):
     findings = sorted(set(check(Path.cwd(), named) if named else check(root(), list_files(root()))))
     for line in wrong + findings:
         print(line)
+    if named:
+        return 1 if findings else 0
     if wrong or findings:
         print(f"{law}: {len(findings)} violations, {len(wrong)} failures of the law's own tests. "
               + " ".join(what.split("\n\n")[0].split()))
