@@ -205,6 +205,9 @@ def live(cluster, admin, plan):
         node.until_status(voters="[3 3 3]")
     in_snapshot, in_both, in_journal = GENERATIONS
     fill(nodes, in_snapshot)
+    if (kind, plan["ending"]) == ("raft", "stopped"):
+        # Later revisions then differ from the indices of their entries.
+        administer(admin, cluster, "raft", "raise", "--group", "settings", 1 << 52)
     fill(nodes, in_both)
     write(nodes[2], in_snapshot, CHANGE, 3)
     if is_killed:
