@@ -93,7 +93,7 @@ def run_isolated(work):
             if "tea" not in (line := member.makefile().readline()):
                 sys.exit(f"expected the chat to repeat a line, found {line!r}")
     with running(work, ("bench-mine", "-s")) as until_printed:
-        until_printed("istening")
+        until_printed("listens at")
         run(work / "build/examples/bench-mine", "-c", HOST, "-t", 1, cwd=work)
     addresses = [f"{HOST}:791{number}" for number in (1, 2, 3)]
     with running(work, *(("hits", str(number), address, *addresses) for number, address in enumerate(addresses, 1))) as until_printed:
