@@ -123,7 +123,7 @@ def check_python(root, files):
         if not name.startswith("tests/"):
             # Old modules have no annotations, so new ones may call functions without them.
             found += findings_of(root, [python_linters() / "mypy", "--strict", "--allow-untyped-calls", "--follow-imports=silent",
-                                        "--python-version=3.10", f"--cache-dir={BUILD / 'mypy'}", name], env)
+                                        "--explicit-package-bases", "--python-version=3.10", f"--cache-dir={BUILD / 'mypy'}", name], env)
     return found
 
 
