@@ -3,7 +3,7 @@ file(STRINGS common/include/phoenix/config.hpp version REGEX "^#define PHOENIX_V
 string(REGEX MATCHALL "[0-9]+" version "${version}")
 list(JOIN version . version)
 if(CMAKE_SOURCE_DIR STREQUAL CMAKE_CURRENT_SOURCE_DIR)
-  # CMake's default is -O3. docs/reference/building.md compares the two. This must precede project().
+  # CMake's default is -O3. docs/reference/building.md#optimization compares the levels. This must precede project().
   set(CMAKE_CXX_FLAGS_RELEASE "-O2 -DNDEBUG" CACHE STRING "Flags of the build type Release")
 endif()
 project(phoenix VERSION ${version} LANGUAGES C CXX
