@@ -75,10 +75,10 @@ std::string peer_directory::unheard_peers() const {
             text += (count > 1 ? ", " : "") + each.text() + (why.empty() ? "" : " (" + why + ")");
         }
     }
-    if (count > 0 || targets().empty()) {
+    if (count > 0) {
         return count > shown_max ? fmt::format("{} and {} more", text, count - shown_max) : text;
     }
-    // DNS may know only some of the nodes so far, or only this one. The ids of the members then show who is missing.
+    // A seed names no peers, and DNS may know only some of them so far. The ids of the members then show who is missing.
     std::vector<node_id> members = list_.configured();
     for (node_id node = 1; list_.number() == 0 && node <= initial_members_; ++node) {
         members.push_back(node);

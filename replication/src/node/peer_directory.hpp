@@ -20,7 +20,7 @@ public:
     peer_directory(const shard& ordinary, member_exchange& members, mesh& sessions,
                    const link_admission& admission, const node_options& options) noexcept
         : shard_(ordinary), members_(members), list_(members.list()), mesh_(sessions), admission_(admission),
-          initial_members_(options.raft_members ? options.bootstrap_expect : 0) {}
+          initial_members_(options.bootstrap_expect) {}
 
     /// Must be called when a target or a session has changed.
     void invalidate() noexcept { targets_.reset(); }
@@ -50,7 +50,7 @@ private:
     const member_list& list_;
     mesh& mesh_;
     const link_admission& admission_;
-    /// The nodes 1 to this number create the Raft-managed member list; 0 if none do.
+    /// See node_options::bootstrap_expect.
     const std::size_t initial_members_;
     mutable std::optional<std::vector<target_status>> targets_;
 };

@@ -195,6 +195,26 @@ BOOST_AUTO_TEST_CASE(expected_members_are_awaited_while_dns_knows_only_the_node_
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_seed_without_peers_waits_for_the_members_that_its_options_name) {
+    for (const bool has_ids : {false, true}) {
+        starting_nodes here;
+        test_node& seed = here.add_naming({}, "/");
+        if (has_ids) {
+            seed.options.members = {1, 2};
+        } else {
+            seed.options.bootstrap_expect = 2;
+        }
+        const node_options common = seed.options;
+        here.world.run_for(1min);
+        BOOST_TEST_REQUIRE(here.waits_for(seed, "node 2 ("));
+
+        test_node& second = here.add_naming({1}, "/");
+        second.options.members = common.members;
+        second.options.bootstrap_expect = common.bootstrap_expect;
+        BOOST_TEST(here.all_open_within(10s));
+    }
+}
+
 BOOST_FIXTURE_TEST_CASE(names_that_all_lead_back_to_the_node_are_no_evidence, starting_nodes) {
     test_node& one = add_naming({});
     one.options.peers = {"one.internal:7000", "two.internal:7000"};
