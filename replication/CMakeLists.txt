@@ -28,7 +28,7 @@ phoenix_optimize(phoenix_node Os
   shard/consistency/witness_wait shard/delta/delta_options shard/gc/closings shard/gc/counter_pruner
   shard/gc/garbage_collector shard/gc/incarnation_pruner shard/gc/rights_collector shard/gc/tombstone_collector
   shard/lag_status shard/persistence/inspection shard/persistence/manifest shard/persistence/recovery
-  shard/persistence/snapshot shard/progress/handover shard/progress/loading shard/progress/shard_membership
+  shard/persistence/snapshot shard/progress/handover shard/progress/loading shard/progress/opening_rules shard/progress/shard_membership
   shard/progress/stall_watch shard/progress/start_evidence shard/rejoin shard/repair/anti_entropy
   shard/repair/difference_search shard/repair/difference_server shard/repair/object_download
   shard/repair/object_fetcher shard/repair/object_server shard/repair/peer_comparison shard/repair/peer_repair

@@ -43,10 +43,15 @@ net::task<> procedure::until_runnable() {
 
 net::task<> procedure::until(condition holds, net::monotonic_time deadline) {
     const auto may_go_on = [this, &holds] {
-        return holds() && host_.may_run();
+        return host_.may_run() && holds();
     };
     co_await host_.ticked.until(may_go_on, deadline);
     // This can suspend only if the deadline has ended the wait above.
+    co_await until_runnable();
+}
+
+net::task<> procedure::next_tick(net::monotonic_time deadline) {
+    co_await host_.ticked.wait_until(deadline);
     co_await until_runnable();
 }
 

@@ -61,6 +61,9 @@ public:
 
     /// Waits until a condition holds at the end of a tick, or until `deadline`. Does not suspend if it holds now.
     [[nodiscard]] net::task<> until(condition holds, net::monotonic_time deadline = net::no_deadline);
+    /// Waits for the end of the next tick, or until `deadline`.
+    [[nodiscard]] net::task<> next_tick(net::monotonic_time deadline);
+
     [[nodiscard]] net::task<> sleep_until(net::monotonic_time time);
 
     /// Counts steps of background work (net::background_slice). Returns true if the body must yield(). Also requests a

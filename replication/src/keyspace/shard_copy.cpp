@@ -34,7 +34,7 @@ shard_copy::shard_copy(keyspace_state& space, std::unique_ptr<placed_shard> plac
     for (protocol* const each : protocols_) {
         each->set_host([this] { work_.set(); });
     }
-    data_.life().begin(space.shared.node.loop->now());
+    data_.life().begin();
 }
 
 // --- Tasks.
@@ -314,9 +314,9 @@ net::monotonic_time shard_copy::tick(net::monotonic_time now) {
     });
     // Subscribers are called in a later turn, so that they never see the keyspace in the middle of a tick.
     data_.notify(true);
-    data_.advance();
+    const net::monotonic_time life_due = data_.advance();
     net::monotonic_time due =
-        std::min({sweep_due, data_.life().next(), data_.objects().pack(now, !data_.census().is_short())});
+        std::min({sweep_due, life_due, data_.objects().pack(now, !data_.census().is_short())});
     for (const protocol* const each : protocols_) {
         due = std::min(due, each->next_tick());
     }

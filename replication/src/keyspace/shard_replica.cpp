@@ -160,9 +160,9 @@ node_id shard_replica::lost_with() const {
     return is_lost ? missed : node_id();
 }
 
-void shard_replica::update_keeper(net::monotonic_time now) {
+void shard_replica::update_keeper() {
     if (keeper_.replaces_lost_copy()) {
-        close(now);
+        close();
     }
     if (stage() == copy_stage::loaded) {
         keeper_.advance();
@@ -201,7 +201,7 @@ void shard_replica::reassign(net::monotonic_time now) {
         load_deadline_ = net::later(now, shared.options.load_timeout);
         // Writes have met their level without a copy that is not counted.
         if (!quorum_->is_counted(shared.self.node)) {
-            close(now);
+            close();
         }
     }
 }
@@ -233,7 +233,7 @@ void shard_replica::receive(net::monotonic_time now, link_id link, const codec::
     // A newcomer begins empty, and loads from this copy. One with data shows that this node has lost an earlier copy.
     if (is<filled>() && std::get<filled>(life_).opened == opening::alone && before == copy_stage::absent &&
         peers_.at(link).has_data()) {
-        close(now);
+        close();
     }
     if (theirs.serves) {
         servers_.insert(link);
@@ -294,15 +294,12 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
     }
     // A sync causes no review.
     if (needs_review_ || (!keeper_.is_whole() && !peers_.empty() && counts_here())) {
-        update_keeper(now);
+        update_keeper();
     }
     net::monotonic_time due = net::no_deadline;
     if (copy_ != nullptr) {
         const bool was_loading = copy_->data().is_loading();
         due = copy_->tick(now);
-        if (was_loading && copy_->data().is_current()) {
-            end_loading();
-        }
         if (restored_ && stage() == copy_stage::loaded) [[unlikely]] {
             forget_restored_batches();
         }
@@ -429,14 +426,14 @@ void shard_replica::overtake(std::uint64_t highest) {
 
 // --- Loading.
 
-void shard_replica::close(net::monotonic_time now) {
+void shard_replica::close() {
     if (filled* const own = std::get_if<filled>(&life_)) {
         own->opened = opening::none;
         keeper_.closed();
     }
     if (!copy_->data().is_stopping()) {
         copy_->data().suspend();
-        copy_->data().life().begin(now);
+        copy_->data().life().begin();
     }
 }
 
@@ -531,7 +528,10 @@ named_peers shard_replica::expected_peers() const {
     return named;
 }
 
-void shard_replica::end_loading() {
+void shard_replica::loaded() {
+    if (!copy_->data().is_current()) {
+        return;
+    }
     PHOENIX_ASSERT(is<filled>() && space_.shared.has_started,
                    "a copy opens only after it has heard the other copies", number_, life_.index());
     filled& own = std::get<filled>(life_);

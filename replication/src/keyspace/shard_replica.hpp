@@ -200,6 +200,7 @@ private:
 
     [[nodiscard]] named_peers expected_peers() const override;
     [[nodiscard]] bool may_finish_loading() override;
+    void loaded() override;
 
     [[nodiscard]] bool has_unsent_frames() const noexcept override {
         return space_.shared.node.has_unsent_frames();
@@ -225,10 +226,9 @@ private:
     /// Clears `restored_` if it is no longer needed. Precondition: the copy is open.
     void forget_restored_batches();
     /// Makes the copy load again, and open only on evidence.
-    void close(net::monotonic_time now);
-    void end_loading();
+    void close();
     void warn_of_absent_holders();
-    void update_keeper(net::monotonic_time now);
+    void update_keeper();
     void advance_filling(net::monotonic_time now);
     [[nodiscard]] std::optional<link_id> choose_source() const;
     void release_source() noexcept;

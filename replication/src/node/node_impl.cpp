@@ -224,7 +224,7 @@ net::task<> node_impl::run() {
         members_.merge({.node = self().node, .first_incarnation = self().incarnation});
     }
     if (!is_non_member_) {
-        shard_.life().begin(loop_.now());
+        shard_.life().begin();
     }
     loop_.log(net::log_level::debug, node_component, "loading", "catching up with the peers",
               {{"node", self().node}, {"incarnation", self().incarnation}});
@@ -458,13 +458,12 @@ void node_impl::tick() {
     shard_.before_tick();
     shard_.notify(protocols_.tick(loop_.now(), close_failed_));
     incarnations_.renew_if_due();
-    shard_.advance();
+    const net::monotonic_time life_due = shard_.advance();
     if (review_.is_due()) [[unlikely]] {
         review_.review();
     }
     const net::monotonic_time packing_due = shard_.objects().pack(loop_.now(), !shard_.census().is_short());
-    shard_due_ =
-        std::min({shard_.life().next(), incarnations_.renewal_due(), packing_due, admission_.next_tick()});
+    shard_due_ = std::min({life_due, incarnations_.renewal_due(), packing_due, admission_.next_tick()});
     set_tick_timer();
     check();
 }
@@ -702,7 +701,7 @@ void node_impl::adopt(const codec::raft_member_list& list) {
     if (is_non_member_) {
         shard_.suspend();
     } else {
-        shard_.life().load_again(loop_.now());
+        shard_.life().begin();
     }
     work_.set();
 }

@@ -56,6 +56,8 @@ private:
 
     [[nodiscard]] bool may_open() override;
 
+    void loaded() override { host_->loaded(); }
+
     [[nodiscard]] bool has_unsent_frames() const noexcept override {
         return host_ != nullptr && host_->has_unsent_frames();
     }

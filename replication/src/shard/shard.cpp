@@ -32,7 +32,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
       repair_(loop_, objects_, delta_.acks(), delta_.history(), given.calls, options.repair,
               options.delta.frames, options.repair_key, options.client_bytes_max / 2),
       durable_(objects_.self(), guard(), options.delta.frames), tokens_(loop_, delta_, options.cluster),
-      life_(delta_.acks(), options.life),
+      life_(loop_, delta_.acks(), *this, options.life),
       gc_({loop_, ticked_, objects_, delta_, barriers_, members_, options.memory_max, options.objects_share,
            [this] {
                return repair_.is_busy() || (disk_ && disk_->is_writing_snapshot()) || is_collection_paused();
@@ -112,6 +112,7 @@ std::vector<protocol*> shard::protocols() {
 }
 
 void shard::start(net::scope& children) {
+    children.spawn(life_.run());
     children.spawn(close_full_batches());
     children.spawn(subscribers_.run());
     children.spawn(repair_.run());
@@ -164,11 +165,12 @@ void shard::notify(bool has_sent) {
     subscribers_.notify(has_sent);
 }
 
-void shard::advance() {
-    advance_life();
+net::monotonic_time shard::advance() {
+    const net::monotonic_time due = life_.notice();
     wake_callers();
     ticked_.notify();
     check();
+    return due;
 }
 
 void shard::check() const noexcept {
@@ -182,9 +184,8 @@ void shard::check() const noexcept {
 
 bool shard::needs_tick() const noexcept {
     // A closed incarnation must find out that it is outdated before it sends a batch (closings::tick).
-    return life_.phase() != codec::node_phase::open || life_.next() != net::no_deadline ||
-           delta_.needs_tick() || barriers_.awaits_batches() || gc_.census().is_short() ||
-           members_.list().closings().completed().ended.is_closed(self());
+    return life_.phase() != codec::node_phase::open || delta_.needs_tick() || barriers_.awaits_batches() ||
+           gc_.census().is_short() || members_.list().closings().completed().ended.is_closed(self());
 }
 
 void shard::send_batches(protocol_output& out) {
@@ -316,34 +317,10 @@ void shard::record_loading_progress(link_id from, node_id peer, codec::frame_kin
     }
 }
 
-void shard::advance_life() {
-    if (life_.next() == net::no_deadline && life_.phase() == codec::node_phase::open) {
-        return;
-    }
-    if (is_loading() && !host_.may_finish_loading()) {
-        return life_.hold();
-    }
-    life_.release(loop_.now());
-    if (!life_.take_turn(loop_.now())) {
-        return;
-    }
-    const bool was_blocked = life_.is_blocked();
-    const bool was_hopeless = witnesses_.is_hopeless();
-    const bool needs_open_peer = !conflict().empty();
-    const std::string unheard = life_.has_data()  ? ""
-                                : needs_open_peer ? "a peer that it is in conflict with"
-                                                  : host_.unheard_peers();
-    if (life_.advance(
-            loop_.now(), host_.expected_peers(), needs_open_peer, unheard,
-            [this] { return host_.may_open(); }, awaits_repair() ? witnesses_.ask_missing() : "")) {
-        work_.set();
-        return life_.is_over() ? end_stopping() : end_loading();
-    }
-    if (life_.is_blocked() && (!was_blocked || (witnesses_.is_hopeless() && !was_hopeless))) {
-        const std::string obstacle = loading_obstacle();
-        log(net::log_level::warning, "loading_blocked", "this node keeps loading, because " + obstacle,
-            {{"node", self().node}, {"reason", obstacle}});
-    }
+void shard::loading_blocked() {
+    const std::string obstacle = loading_obstacle();
+    log(net::log_level::warning, "loading_blocked", "this node keeps loading, because " + obstacle,
+        {{"node", self().node}, {"reason", obstacle}});
 }
 
 std::string shard::conflict() const {
@@ -352,23 +329,51 @@ std::string shard::conflict() const {
                : host_.loading_obstacle();
 }
 
+std::string shard::describe_awaited(const opening_obstacle& obstacle) const {
+    if (const auto* const wait = std::get_if<awaited::witnesses>(&obstacle)) {
+        return wait->nodes.empty() ? "a peer" : describe_nodes(wait->nodes);
+    }
+    if (const auto* const wait = std::get_if<awaited::sources>(&obstacle)) {
+        return describe_nodes(wait->nodes) + " (loaded, but not all data has arrived)";
+    }
+    if (const auto* const wait = std::get_if<awaited::loading_peers>(&obstacle)) {
+        return describe_nodes(wait->nodes) + " (linked, but still loading: see there)";
+    }
+    return std::holds_alternative<awaited::named_peers>(obstacle) ? host_.unheard_peers()
+                                                                  : "a peer that it is in conflict with";
+}
+
 std::string shard::loading_obstacle() const {
     if (!is_loading()) {
         return {};
     }
-    if (std::string found = conflict(); !found.empty() || life_.awaited().empty()) {
+    const opening_obstacle* const obstacle = life_.obstacle();
+    if (std::string found = conflict(); !found.empty() || obstacle == nullptr) {
         return found;
     }
-    if (awaits_repair()) {
-        return witnesses_.explain(disk_->damage(), life_.awaited());
+    const std::string whom = describe_awaited(*obstacle);
+    const auto* const damage = std::get_if<awaited::witnesses>(obstacle);
+    if (damage == nullptr) {
+        return fmt::format("it has no data of its own, and waits for {}. If a peer will never come, drop it "
+                           "(node_admin::stop_dialling; also from a fixed member list), or "
+                           "restart one node with a lenient start (node_options::life.starts_leniently)",
+                           whom);
     }
-    return fmt::format("it has no data of its own, and waits for {}. If a peer will never come, drop it "
-                       "(node_admin::stop_dialling; also from a fixed member list), or "
-                       "restart one node with a lenient start (node_options::life.starts_leniently)",
-                       life_.awaited());
+    if (damage->is_hopeless) {
+        return fmt::format(
+            "its data is damaged ({}), and too few members are intact to show that no confirmed write is "
+            "lost. No member is absent, so waiting will not help. To accept a possible loss, stop this node, "
+            "and repair the directory (repair_directory, or phoenix-admin). New, emptied or damaged: {}",
+            disk_->damage(), whom);
+    }
+    return fmt::format(
+        "its data is damaged ({}), and it waits for intact data from {}. To go on without that, "
+        "repair the directory (repair_directory, or phoenix-admin)",
+        disk_->damage(), whom);
 }
 
-void shard::end_loading() {
+void shard::loaded(const loading_gaps& gaps) {
+    work_.set();
     members_.list().formats().use();
     if (members_.list().is_cluster()) {
         clocks_.judge(loop_.now());
@@ -379,16 +384,18 @@ void shard::end_loading() {
         delta_.rejoin().uncovered().stop_waiting(loop_.now());
     }
     has_loaded_.set();
-    if (!life_.awaited().empty()) {
+    host_.loaded();
+    const std::string ignored = gaps.ignored ? describe_awaited(*gaps.ignored) : "";
+    if (gaps.ignored) {
         ++lenient_starts_;
         log(net::log_level::warning, "lenient_start",
             "the start is lenient, so this node opens although the cluster's data may be missing: it was "
             "waiting for " +
-                life_.awaited(),
-            {{"node", self().node}, {"missing", life_.awaited()}});
+                ignored,
+            {{"node", self().node}, {"missing", ignored}});
     }
     std::string missing = host_.missing_peers();
-    for (const auto& [node, fault] : life_.skipped_peers()) {
+    for (const auto& [node, fault] : gaps.stalled) {
         log(net::log_level::warning, "loading_stalled",
             fmt::format("loading ends without node {}, which is linked but {}: it may have more data, "
                         "so check its log",
@@ -396,7 +403,7 @@ void shard::end_loading() {
             {{"node", self().node}, {"peer", node}, {"reason", std::string(fault)}});
         missing += (missing.empty() ? "node " : ", node ") + std::to_string(node);
     }
-    missing = missing.empty() ? life_.awaited() : missing;
+    missing = missing.empty() ? ignored : missing;
     const bool is_complete = missing.empty();
     log(is_complete ? net::log_level::info : net::log_level::warning, "caught_up",
         is_complete
@@ -412,7 +419,7 @@ void shard::begin_stop() {
         delta_.rejoin().publish_leftovers(loop_.now());
     }
     delta_.request_acks();
-    life_.stop(loop_.now());
+    life_.stop();
     custody_.begin_stop();
     has_loaded_.set();
     work_.set();
@@ -420,7 +427,8 @@ void shard::begin_stop() {
         {{"node", self().node}});
 }
 
-void shard::end_stopping() {
+void shard::handed_over() {
+    work_.set();
     if (const std::uint64_t left = life_.undelivered()) {
         log(disk_ ? net::log_level::info : net::log_level::warning, "undelivered",
             fmt::format("stopping with {}{} of changes that no linked peer has: {}", left,
@@ -439,6 +447,7 @@ net::task<> shard::until_handed_over() {
 void shard::close() noexcept {
     unthrottled_.set();
     has_loaded_.set();
+    life_.close();
     gc_.close();
     if (disk_) {
         disk_->close();

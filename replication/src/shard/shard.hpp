@@ -91,11 +91,14 @@ public:
     /// loading. The host must cause a tick when that changes.
     [[nodiscard]] virtual bool may_open() { return true; }
 
+    /// Called when the shard has opened.
+    virtual void loaded() {}
+
     /// True if some outgoing frames have not been handed to the kernel yet.
     [[nodiscard]] virtual bool has_unsent_frames() const noexcept = 0;
 };
 
-class shard final : private change_observer {
+class shard final : private change_observer, private life_host {
 public:
     /// Everything here must outlive the shard.
     struct context {
@@ -126,8 +129,8 @@ public:
     void before_tick();
     /// Calls the subscribers. `has_sent` is true if the tick has produced frames that they must not delay.
     void notify(bool has_sent);
-    /// Ends a tick: continues loading or stopping, and wakes the tasks that wait for a consistency level.
-    void advance();
+    /// Ends a tick, and wakes the tasks that wait for it. Returns the latest time for the next one.
+    [[nodiscard]] net::monotonic_time advance();
     /// True if a change or a batch needs a tick, since the shard is in a state in which more depends on them.
     [[nodiscard]] bool needs_tick() const noexcept;
 
@@ -195,7 +198,7 @@ public:
 
     /// See node::caught_up().
     [[nodiscard]] net::task<> caught_up();
-    /// Returns to the phase `loading`, and stays there until life_cycle::load_again() is called.
+    /// Returns to the phase `loading`, and stays there until life_cycle::begin() is called.
     void suspend();
     /// Refuses further writes, and begins to hand the data over to a peer.
     void begin_stop();
@@ -344,7 +347,6 @@ private:
     /// Asserts the invariants that hold after each tick.
     void check() const noexcept;
     void freeze() noexcept;
-    void advance_life();
     void wake_callers();
     /// Returns the reason why only a peer that has loaded can end loading; empty if there is none.
     [[nodiscard]] std::string conflict() const;
@@ -354,11 +356,38 @@ private:
         return disk_ && disk_->is_damaged() && is_loading() && !id_.is_placed();
     }
 
-    void end_loading();
-    void end_stopping();
+    /// Names the nodes or addresses for which the shard waits.
+    [[nodiscard]] std::string describe_awaited(const opening_obstacle& obstacle) const;
     /// Counts a frame as progress of loading if it has continued a transfer or a large batch.
     void record_loading_progress(link_id from, node_id peer, codec::frame_kind kind);
     void log_skipped_types(const crdt::replica_id& sender);
+
+    // --- life_host
+
+    [[nodiscard]] named_peers expected_peers() const override { return host_.expected_peers(); }
+
+    [[nodiscard]] bool may_finish_loading() override { return host_.may_finish_loading(); }
+
+    [[nodiscard]] bool is_ready_to_open() override { return host_.may_open(); }
+
+    [[nodiscard]] bool is_refused() const override { return !conflict().empty(); }
+
+    [[nodiscard]] bool misses_peer() const override { return !host_.unheard_peers().empty(); }
+
+    [[nodiscard]] std::optional<damaged_start> ask_witnesses() override {
+        return awaits_repair() ? std::optional(witnesses_.ask()) : std::nullopt;
+    }
+
+    void request_tick() override { work_.set(); }
+
+    void loading_blocked() override;
+    void loaded(const loading_gaps& gaps) override;
+    void handed_over() override;
+
+    void report_failure(const std::exception_ptr& failure) override { gc_.report_failure(failure); }
+
+    // --- change_observer
+
     void changed_locally(const stored_object& object) noexcept override;
 
     void changed_remotely(const stored_object& /*object*/) noexcept override { own_work_.set(); }

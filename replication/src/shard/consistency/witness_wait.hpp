@@ -4,9 +4,7 @@
 #pragma once
 
 #include "shard/consistency/read_tracker.hpp"
-
-#include <string>
-#include <string_view>
+#include "shard/progress/opening_rules.hpp"
 
 namespace phoenix::replication::detail {
 
@@ -15,16 +13,8 @@ public:
     /// The arguments must outlive this object.
     witness_wait(const replicator& delta, read_tracker& reads) noexcept : delta_(delta), reads_(reads) {}
 
-    /// Asks the members that must still supply their data, and names them; empty if there are none. Call it after each
-    /// tick.
-    [[nodiscard]] std::string ask_missing();
-
-    /// True if every member that ask_missing() has named is linked, but cannot vouch for its data. Such a member waits
-    /// for this node in turn, so only an operator can end the wait.
-    [[nodiscard]] bool is_hopeless() const noexcept { return is_hopeless_; }
-
-    /// Returns the reason why the node keeps loading, and says what an operator can do.
-    [[nodiscard]] std::string explain(std::string_view damage, std::string_view awaited) const;
+    /// Asks the members that have not supplied their data, and returns the answers so far. Call it after each tick.
+    [[nodiscard]] damaged_start ask();
 
 private:
     [[nodiscard]] bool is_linked_in_doubt(node_id node) const;
@@ -32,7 +22,6 @@ private:
     const replicator& delta_;
     read_tracker& reads_;
     read_tracker::poll poll_;
-    bool is_hopeless_ = false;
 };
 
 } // namespace phoenix::replication::detail

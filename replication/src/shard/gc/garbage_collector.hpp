@@ -113,6 +113,9 @@ public:
 
     [[nodiscard]] gc_status status(net::monotonic_time now) const;
 
+    /// Makes the next tick() throw the exception of a procedure, so that it is logged and counted like any other.
+    void report_failure(std::exception_ptr failure) noexcept { failure_ = std::move(failure); }
+
 private:
     /// A node that is loading does not know all members yet.
     [[nodiscard]] bool is_open() const noexcept { return acks_.phase() == codec::node_phase::open; }
@@ -146,7 +149,7 @@ private:
     rights_collector rights_;
     incarnation_pruner incarnations_;
     expiry_sweeper expiry_;
-    /// The exception of a procedure. The next tick() throws it, so that it is logged and counted like any other.
+    /// See report_failure().
     std::exception_ptr failure_;
     bool is_closed_ = false;
     /// The value of member_list::arrivals() in the last tick.

@@ -25,21 +25,125 @@ void loading_options::validate() const {
     expect(stall_max_of_source >= stall_max, "stall_max_of_source", "at least stall_max");
 }
 
-bool loading::is_beside_open() const noexcept {
-    return std::ranges::any_of(acks_.links(), [](const auto& each) {
-        return each.second.has_acked && each.second.phase == codec::node_phase::open;
-    });
+net::task<loading_gaps> loading::run() {
+    observe();
+    for (;;) {
+        while (awaits_links()) {
+            co_await next_change();
+        }
+        if (!co_await catch_up()) {
+            continue;
+        }
+        if (verdict_ && host_.is_ready_to_open()) {
+            break;
+        }
+        if (!verdict_ && !began_ && block_ == block::none) {
+            set_block(block::despite_source);
+        }
+        co_await next_change();
+    }
+    facts_.starts_leniently = false;
+    const opening_verdict strict = may_open(facts_);
+    co_return loading_gaps{stalls_.stalled(), strict ? std::nullopt : std::optional(strict.error())};
 }
 
-bool loading::has_source() const noexcept {
-    return std::ranges::any_of(acks_.links(), [this](const auto& each) {
-        return each.second.has_loaded && !stalls_.is_stalled(each.second.peer.node);
-    });
+net::task<bool> loading::catch_up() {
+    while (!awaits_links()) {
+        if (asked_among_ != acks_.link_changes()) {
+            if (steps_.now() < next_ask_ && !are_all_linked()) {
+                co_await next_change(next_ask_);
+                continue;
+            }
+            acks_.ask_all();
+            asked_among_ = acks_.link_changes();
+            next_ask_ = net::later(steps_.now(), acks_.pace().round());
+            wanted_.reset();
+        }
+        if (!wanted_ && have_all_answered()) {
+            wanted_.emplace();
+            for (const auto& [id, link] : acks_.links()) {
+                if (!stalls_.is_stalled(link.peer.node)) {
+                    wanted_->merge(link.has);
+                }
+            }
+        }
+        if (wanted_ && wanted_->leq(acks_.joined())) {
+            co_return true;
+        }
+        co_await next_change();
+    }
+    co_return false;
 }
 
-net::monotonic_time loading::links_due(const named_peers& named) const noexcept {
-    return net::later(began_, named.empty() || is_beside_open() ? options_.links_max_beside_open
-                                                                : options_.links_max);
+// --- Observing.
+
+net::task<> loading::next_change(net::monotonic_time deadline) {
+    if (acks_.next_due() <= steps_.now()) {
+        steps_.request_tick();
+    }
+    co_await steps_.next_tick(std::min({deadline, stalls_.next(), links_due()}));
+    observe();
+}
+
+void loading::observe() {
+    named_ = host_.expected_peers();
+    if (stalls_.update(steps_.now())) {
+        wanted_.reset();
+    }
+    judge();
+    // The peer gets time to return.
+    if (!is_promise_kept() && std::exchange(may_wait_again_, false)) {
+        restart_wait();
+    }
+    const bool lacks_source =
+        !verdict_ && (std::holds_alternative<awaited::acceptance>(verdict_.error()) || !has_source());
+    if (block_ == block::without_source && !lacks_source) {
+        // The first link has just come up, so the other peers get time to follow.
+        restart_wait();
+    }
+    if (links_due() <= steps_.now()) {
+        began_.reset();
+        promised_ = {};
+    }
+    if (verdict_ || began_) {
+        block_ = block::none;
+    } else if (lacks_source) {
+        set_block(block::without_source);
+    }
+}
+
+void loading::judge() {
+    facts_ = {.is_refused = host_.is_refused(),
+              .is_beside_open = std::ranges::any_of(acks_.links(),
+                                                    [](const auto& each) {
+                                                        return each.second.has_acked &&
+                                                               each.second.phase == codec::node_phase::open;
+                                                    }),
+              .starts_leniently = options_.starts_leniently,
+              .damage = host_.ask_witnesses()};
+    if (evidence_) {
+        // Damaged data shows that the cluster is not new, so no peer may conclude that all nodes are empty.
+        facts_.emptiness = evidence_->update(facts_.is_refused || facts_.damage || host_.misses_peer());
+    }
+    const auto is_hopeless = [this] {
+        const auto* const wait = verdict_ ? nullptr : std::get_if<awaited::witnesses>(&verdict_.error());
+        return wait != nullptr && wait->is_hopeless;
+    };
+    const bool was_hopeless = is_hopeless();
+    verdict_ = may_open(facts_);
+    if (is_blocked() && is_hopeless() && !was_hopeless) {
+        host_.loading_blocked();
+    }
+}
+
+void loading::set_block(block next) {
+    if (std::exchange(block_, next) == block::none) {
+        host_.loading_blocked();
+    }
+}
+
+void loading::restart_wait() noexcept {
+    began_ = steps_.now();
 }
 
 void loading::link_down(const peer_link& gone) {
@@ -47,6 +151,23 @@ void loading::link_down(const peer_link& gone) {
         promised_.merge(gone.has);
         may_wait_again_ = true;
     }
+}
+
+// --- Conditions.
+
+bool loading::awaits_links() const {
+    return began_ && (acks_.links().empty() || !are_all_linked() || !is_promise_kept());
+}
+
+net::monotonic_time loading::links_due() const noexcept {
+    const loading_options& limits = options_.loading;
+    const bool is_short = named_.empty() || facts_.is_beside_open;
+    return began_ ? net::later(*began_, is_short ? limits.links_max_beside_open : limits.links_max)
+                  : net::no_deadline;
+}
+
+bool loading::are_all_linked() const noexcept {
+    return std::ranges::all_of(named_, &named_peer::is_linked);
 }
 
 bool loading::is_promise_kept() const {
@@ -60,86 +181,16 @@ bool loading::is_promise_kept() const {
     return promised_.leq(within_reach);
 }
 
-void loading::ask(net::monotonic_time now) {
-    next_ask_ = net::later(now, acks_.pace().round());
-    acks_.ask_all();
-    asked_among_ = acks_.link_changes();
-    wanted_.reset();
+bool loading::has_source() const noexcept {
+    return std::ranges::any_of(acks_.links(), [this](const auto& each) {
+        return each.second.has_loaded && !stalls_.is_stalled(each.second.peer.node);
+    });
 }
 
-void loading::update_links(net::monotonic_time now, const named_peers& named) {
-    if (const bool was_interrupted = std::exchange(is_interrupted_, !is_promise_kept());
-        is_interrupted_ && !was_interrupted && std::exchange(may_wait_again_, false)) {
-        // Starts the wait again, to give the peer time to return.
-        began_ = now;
-        waited_ = false;
-    }
-    if (asked_among_ != acks_.link_changes() &&
-        (next_ask_ <= now || std::ranges::all_of(named, &named_peer::is_linked))) {
-        ask(now);
-    }
-    if (!waited_ && links_due(named) <= now) {
-        waited_ = true;
-        promised_ = {};
-        is_interrupted_ = false;
-        // Peers may have received more batches during the wait, so they are asked again.
-        ask(now);
-    }
-    check();
-}
-
-bool loading::is_done(net::monotonic_time now, const named_peers& named, bool needs_open_peer,
-                      bool lacks_evidence) {
-    const bool must_wait = (needs_open_peer && !is_beside_open()) || (lacks_evidence && !has_source());
-    if (is_blocked_ && !must_wait) {
-        // The first link has just come up, so the other peers get time to follow.
-        began_ = now;
-        waited_ = false;
-    }
-    update_links(now, named);
-    if (stalls_.update(now)) {
-        wanted_.reset();
-    }
-    next_ = stalls_.next();
-    has_drained_sources_ = has_drained_sources_ && lacks_evidence;
-    is_blocked_ = must_wait && waited_;
-    if (is_blocked_) {
-        return false;
-    }
-    const bool is_linked = !acks_.links().empty() && std::ranges::all_of(named, &named_peer::is_linked);
-    if ((!is_linked || is_interrupted_ || must_wait) && !waited_) {
-        next_ = std::min(next_, links_due(named));
-        return false;
-    }
-    if (asked_among_ != acks_.link_changes()) {
-        next_ = std::min(next_, next_ask_);
-        return false;
-    }
-    const auto owes_answer = [this](const auto& each) {
-        return !each.second.has_answered() && !stalls_.is_stalled(each.second.peer.node);
-    };
-    if (std::ranges::any_of(acks_.links(), owes_answer)) {
-        return false;
-    }
-    if (!wanted_) {
-        wanted_.emplace();
-        for (const auto& [id, link] : acks_.links()) {
-            if (!stalls_.is_stalled(link.peer.node)) {
-                wanted_->merge(link.has);
-            }
-        }
-    }
-    if (lacks_evidence && wanted_->leq(acks_.joined())) {
-        // A damaged node needs more than one source, so it can be blocked beside an open peer.
-        has_drained_sources_ = has_drained_sources_ || waited_;
-        next_ = waited_ ? next_ : std::min(next_, links_due(named));
-    }
-    return !lacks_evidence && wanted_->leq(acks_.joined());
-}
-
-void loading::check() const noexcept {
-    PHOENIX_ASSERT(!waited_ || !is_interrupted_,
-                   "the wait for links is over, so no broken link interrupts it", waited_, is_interrupted_);
+bool loading::have_all_answered() const noexcept {
+    return std::ranges::all_of(acks_.links(), [this](const auto& each) {
+        return each.second.has_answered() || stalls_.is_stalled(each.second.peer.node);
+    });
 }
 
 } // namespace phoenix::replication

@@ -1,24 +1,28 @@
-// The loading phase of a node: decides when it has caught up with its peers.
+// The loading phase of a node, in which it catches up with its peers.
 //
-//   loading start(acks, options, now);
-//   if (start.is_done(now, named)) { ... }          // after each tick, and at the time next()
+//   loading start(acks, steps, host, evidence, options);
+//   const loading_gaps gaps = co_await start.run();         // the node may open
 //
 // A node has caught up once it is linked with all of its configured peers and has joined everything that they had when
 // the last link came up. Peers that are still loading count as well, so nodes that start together finish loading at
 // about the same time. The wait is limited if a peer is unreachable, or if a link breaks before this node has joined
 // everything that the peer had. A node without configured peers waits for an incoming link, with a shorter timeout.
-// The wait has no limit while the node must not open alone, or lacks evidence (start_evidence.hpp) and does not start
-// leniently. Apart from that, a linked peer that makes no progress is skipped (stall_watch.hpp). Not thread-safe.
+// A linked peer that makes no progress is skipped (stall_watch.hpp). The wait has no limit while opening_rules.hpp
+// names an obstacle. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/options.hpp>
 
 #include "base/batch_vector.hpp"
+#include "base/part_options.hpp"
+#include "base/procedure.hpp"
 #include "shard/progress/ack_exchange.hpp"
-#include "shard/progress/peer_table.hpp"
+#include "shard/progress/life_host.hpp"
+#include "shard/progress/opening_rules.hpp"
 #include "shard/progress/stall_watch.hpp"
+#include "shard/progress/start_evidence.hpp"
 
 #include <cstddef>
 #include <map>
@@ -28,61 +32,79 @@ namespace phoenix::replication {
 
 class loading {
 public:
-    /// `acks` must outlive this object.
-    loading(ack_exchange& acks, const loading_options& options, net::monotonic_time now) noexcept
-        : acks_(acks), options_(options), stalls_(acks, options, now), began_(now) {}
+    /// `evidence` is empty if the node has data of its own. All arguments must outlive this object.
+    loading(ack_exchange& acks, procedure& steps, life_host& host, std::optional<start_evidence>& evidence,
+            const life_cycle_options& options) noexcept
+        : acks_(acks), steps_(steps), host_(host), evidence_(evidence), options_(options),
+          stalls_(acks, options.loading, steps.now()), began_(steps.now()) {}
 
-    /// While `needs_open_peer` is true, loading ends only if a linked peer is open. It never ends while
-    /// `lacks_evidence` is true.
-    [[nodiscard]] bool is_done(net::monotonic_time now, const named_peers& named,
-                               bool needs_open_peer = false, bool lacks_evidence = false);
+    /// Returns once the node may open. The caller must open it before its next suspension.
+    [[nodiscard]] net::task<loading_gaps> run();
+
+    /// The verdict on the facts of the last tick.
+    [[nodiscard]] const opening_verdict& verdict() const noexcept { return verdict_; }
 
     /// True if the wait for links has reached its time limit, and the node keeps loading although no data is on its way.
-    [[nodiscard]] bool is_blocked() const noexcept { return is_blocked_ || has_drained_sources_; }
+    [[nodiscard]] bool is_blocked() const noexcept { return block_ != block::none; }
 
     void link_down(const peer_link& gone);
 
     [[nodiscard]] stall_watch& stalls() noexcept { return stalls_; }
 
-    /// The time at which to call is_done() again if no event occurs earlier.
-    [[nodiscard]] net::monotonic_time next() const noexcept { return next_; }
-
 private:
-    [[nodiscard]] bool is_beside_open() const noexcept;
-    /// True if a linked peer has loaded, and is not stalled.
-    [[nodiscard]] bool has_source() const noexcept;
-    [[nodiscard]] net::monotonic_time links_due(const named_peers& named) const noexcept;
+    enum class block : std::uint8_t {
+        none,
+        without_source, ///< no linked peer has loaded, or accepts this node
+        despite_source, ///< the node has all data of its peers, which is not enough
+    };
+
+    /// Returns true once this node has everything that its linked peers had; false if it must wait for links again.
+    [[nodiscard]] net::task<bool> catch_up();
+
+    /// Waits for the next tick, a time limit or `deadline`, and then calls observe().
+    [[nodiscard]] net::task<> next_change(net::monotonic_time deadline = net::no_deadline);
+    /// Updates the verdict, the stalled peers and the time limit.
+    void observe();
+    void judge();
+    void set_block(block next);
+    void restart_wait() noexcept;
+
+    /// True while a missing link is worth waiting for.
+    [[nodiscard]] bool awaits_links() const;
+    [[nodiscard]] net::monotonic_time links_due() const noexcept;
+    [[nodiscard]] bool are_all_linked() const noexcept;
     /// True if every batch in `promised_` is available, either on this node or on a linked peer.
     [[nodiscard]] bool is_promise_kept() const;
-    void ask(net::monotonic_time now);
-    /// If the links have changed, asks the linked peers again which batches they have. Restarts the wait for links
-    /// after a link has broken, and ends the wait on timeout.
-    void update_links(net::monotonic_time now, const named_peers& named);
-    void check() const noexcept;
+    /// True if a linked peer has loaded, and is not stalled.
+    [[nodiscard]] bool has_source() const noexcept;
+    [[nodiscard]] bool have_all_answered() const noexcept;
 
     ack_exchange& acks_;
-    loading_options options_;
+    procedure& steps_;
+    life_host& host_;
+    std::optional<start_evidence>& evidence_;
+    const life_cycle_options& options_;
+
+    /// The state at the last observe().
     stall_watch stalls_;
-    /// When the wait for links began.
-    net::monotonic_time began_;
-    net::monotonic_time next_{};
-    /// The value of ack_exchange::link_changes() when the linked peers were last asked what they have.
-    std::optional<std::uint64_t> asked_among_;
-    /// While many links are still coming up, the peers are not asked again before this time.
-    net::monotonic_time next_ask_{};
-    /// True if the wait for links has reached its time limit.
-    bool waited_ = false;
-    bool is_blocked_ = false;
-    /// True if the wait for links is over, and evidence is still missing although this node has had all data of its peers.
-    bool has_drained_sources_ = false;
+    named_peers named_;
+    opening_facts facts_;
+    opening_verdict verdict_;
+    block block_ = block::none;
+
+    /// The beginning of the wait for links; empty once it has reached its time limit.
+    std::optional<net::monotonic_time> began_;
     /// How often the link to each process has broken since the start.
     std::map<crdt::replica_id, std::size_t> breaks_;
     /// The batches that the peers with broken links had. Cleared when the wait for links reaches its time limit.
     batch_vector promised_;
     /// True if a newly broken link may start the wait for links again.
     bool may_wait_again_ = false;
-    /// True while this node waits for batches that neither it nor a linked peer has.
-    bool is_interrupted_ = false;
+
+    /// The value of ack_exchange::link_changes() when the linked peers were last asked what they have.
+    std::optional<std::uint64_t> asked_among_;
+    /// While many links are still coming up, the peers are not asked again before this time.
+    net::monotonic_time next_ask_{};
     /// The join of the vectors that the linked peers had when they answered.
     std::optional<batch_vector> wanted_;
 };

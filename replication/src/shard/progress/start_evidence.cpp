@@ -13,36 +13,32 @@ void start_evidence::observe(const peer_link& link) {
     }
 }
 
-std::string start_evidence::update(std::string_view unheard) {
+empty_start start_evidence::update(bool misses_peer) {
     for (const auto& [id, link] : acks_.links()) {
         observe(link);
     }
-    if (std::ranges::any_of(sources_, [this](const auto& each) { return each.second.leq(acks_.joined()); })) {
+    empty_start heard{.has_source = std::ranges::any_of(
+                          sources_, [this](const auto& each) { return each.second.leq(acks_.joined()); }),
+                      .unfinished = find_sources(),
+                      .misses_peer = misses_peer};
+    if (heard.has_source || !heard.unfinished.empty() || misses_peer) {
         acks_.set_empty_hops(0);
-        return {};
-    }
-    std::string awaited = describe_sources();
-    if (awaited.empty()) {
-        awaited = unheard;
-    }
-    if (!awaited.empty()) {
-        acks_.set_empty_hops(0);
-        return awaited;
+        return heard;
     }
     const std::uint32_t needed = distance_max();
     std::uint32_t hops = needed;
-    std::vector<node_id> undecided;
     for (const auto& [id, link] : acks_.links()) {
         if (link.empty_hops < needed) {
             hops = std::min(hops, link.empty_hops + 1);
-            undecided.push_back(link.peer.node);
+            heard.undecided.push_back(link.peer.node);
         }
     }
+    std::ranges::sort(heard.undecided);
     acks_.set_empty_hops(hops);
-    return undecided.empty() ? "" : describe_nodes(undecided) + " (linked, but still loading: see there)";
+    return heard;
 }
 
-std::string start_evidence::describe_sources() const {
+std::vector<node_id> start_evidence::find_sources() const {
     std::vector<node_id> nodes;
     for (const auto& [source, batches] : sources_) {
         const bool is_empty_now = std::ranges::any_of(acks_.links(), [node = source.node](const auto& each) {
@@ -53,7 +49,7 @@ std::string start_evidence::describe_sources() const {
             nodes.push_back(source.node);
         }
     }
-    return nodes.empty() ? "" : describe_nodes(nodes) + " (loaded, but not all data has arrived)";
+    return nodes;
 }
 
 std::uint32_t start_evidence::distance_max() const {

@@ -1,7 +1,7 @@
 // The evidence that a node without data of its own needs in order to finish loading.
 //
 //   start_evidence evidence(acks);
-//   const std::string awaited = evidence.update(unheard);      // after each tick; empty once the evidence suffices
+//   const empty_start heard = evidence.update(misses_peer);    // after each tick; opening_rules.hpp judges it
 //
 // Either the node has received everything that one loaded peer had, or all nodes that it can reach are empty, and none
 // of them misses a peer. It is not enough that the linked peers are empty: one of them may wait for the node with the
@@ -15,11 +15,11 @@
 
 #include "base/batch_vector.hpp"
 #include "shard/progress/ack_exchange.hpp"
+#include "shard/progress/opening_rules.hpp"
 
 #include <cstdint>
 #include <map>
-#include <string>
-#include <string_view>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -28,16 +28,16 @@ public:
     /// `acks` must outlive this object.
     explicit start_evidence(ack_exchange& acks) noexcept : acks_(acks) {}
 
-    /// Names the nodes whose data or answer is missing; empty if there is enough evidence. `unheard` names the peers
-    /// that the host expects in vain, if any. Also updates ack_exchange::set_empty_hops().
-    [[nodiscard]] std::string update(std::string_view unheard);
+    /// Returns what the peers have reported. `misses_peer` is true if the host expects a peer in vain. Also updates
+    /// ack_exchange::set_empty_hops().
+    [[nodiscard]] empty_start update(bool misses_peer);
 
     /// Remembers which batches a peer has, if it has loaded. Must be called before a link is removed.
     void observe(const peer_link& link);
 
 private:
-    /// Names the loaded peers that have answered, unless they were removed or have returned empty.
-    [[nodiscard]] std::string describe_sources() const;
+    /// Returns the loaded peers that have answered, unless they were removed or have returned empty.
+    [[nodiscard]] std::vector<node_id> find_sources() const;
     /// Returns a bound for the number of hops to any node that can be reached.
     [[nodiscard]] std::uint32_t distance_max() const;
 

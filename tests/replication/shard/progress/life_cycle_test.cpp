@@ -136,7 +136,7 @@ BOOST_AUTO_TEST_CASE(no_stall_and_no_broken_link_opens_a_node_without_data) {
         lives.unlink(0, 1);
         lives.pass(11s);
         BOOST_TEST_REQUIRE((!lives.is_open(1) && !lives.is_open(2)));
-        BOOST_TEST(lives.life(1).awaited().starts_with("node 1 (loaded"));
+        BOOST_TEST((*lives.life(1).obstacle() == opening_obstacle(awaited::sources{{1}})));
         lives.link(0, 1);
         lives.bench().hold(0, 1);
     }

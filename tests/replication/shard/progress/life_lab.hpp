@@ -9,6 +9,7 @@
 
 #include <phoenix/replication/detail/cluster_clock.hpp>
 
+#include "../../task_runner.hpp"
 #include "../delta/lab.hpp"
 #include "shard/progress/life_cycle.hpp"
 
@@ -18,7 +19,6 @@
 #include <chrono>
 #include <cstddef>
 #include <memory>
-#include <optional>
 #include <set>
 #include <utility>
 #include <vector>
@@ -47,30 +47,31 @@ public:
 
     /// Starts a new process of the node, without state and without links. It needs no evidence in order to open.
     void start(std::size_t node) {
+        lives_[node].reset();
         lab_.restart(node);
         std::erase_if(links_, [&](const auto& each) { return each.first == node || each.second == node; });
-        lives_[node].emplace(lab_.machine(node).acks(), life_cycle_options());
+        lives_[node] = std::make_unique<process>(*this, node);
         lab_.objects(node).set_wall_clock([this] { return clock_.at(now()); });
-        lives_[node]->begin(now());
+        life(node).begin();
     }
 
     /// Like start(), for a process that needs evidence.
     void start_without_data(std::size_t node) {
         start(node);
-        lives_[node]->set_has_data(false);
+        life(node).set_has_data(false);
     }
 
     void stop(std::size_t node) {
         (void)lab_.machine(node).close_batch(now());
         lab_.machine(node).rejoin().publish_leftovers(now());
-        lives_[node]->stop(now());
+        life(node).stop();
     }
 
     void link(std::size_t a, std::size_t b) {
         lab_.connect(a, b);
         links_.insert({std::min(a, b), std::max(a, b)});
-        lives_[a]->link_up(lab_.replica(b).node);
-        lives_[b]->link_up(lab_.replica(a).node);
+        life(a).link_up(lab_.replica(b).node);
+        life(b).link_up(lab_.replica(a).node);
     }
 
     void unlink(std::size_t a, std::size_t b) {
@@ -78,7 +79,7 @@ public:
             for (const std::size_t node : {a, b}) {
                 for (const auto& [id, link] : lab_.machine(node).acks().links()) {
                     if (link.peer.node == lab_.replica(node == a ? b : a).node) {
-                        lives_[node]->link_down(id);
+                        life(node).link_down(id);
                     }
                 }
             }
@@ -90,23 +91,24 @@ public:
         return links_.contains({std::min(a, b), std::max(a, b)});
     }
 
-    [[nodiscard]] bool runs(std::size_t node) const { return lives_[node].has_value(); }
+    [[nodiscard]] bool runs(std::size_t node) const { return lives_[node] != nullptr; }
 
-    [[nodiscard]] codec::node_phase phase(std::size_t node) const { return lives_[node]->phase(); }
+    [[nodiscard]] codec::node_phase phase(std::size_t node) const { return lives_[node]->life.phase(); }
 
     [[nodiscard]] bool is_open(std::size_t node) const {
         return runs(node) && phase(node) == codec::node_phase::open;
     }
 
-    [[nodiscard]] life_cycle& life(std::size_t node) { return *lives_[node]; }
+    [[nodiscard]] life_cycle& life(std::size_t node) { return lives_[node]->life; }
 
     /// Advances the time by `length`. Ends the process of each stopping node once its handover has ended.
     void pass(net::nanoseconds length) {
         const net::monotonic_time end = now() + length;
         while (now() < end) {
-            lab_.pass(std::min<net::nanoseconds>(end - now(), std::chrono::milliseconds(5)));
+            const auto step = std::min<net::nanoseconds>(end - now(), std::chrono::milliseconds(5));
+            lab_.pass(step);
             for (std::size_t node = 0; node < lives_.size(); ++node) {
-                advance(node);
+                advance(node, step);
             }
         }
     }
@@ -123,18 +125,39 @@ public:
     }
 
 private:
-    void advance(std::size_t node) {
+    struct process final : life_host {
+        process(life_lab& all, std::size_t index) : owner(all), node(index) { tasks.spawn(life.run()); }
+
+        ~process() override { tasks.end(); }
+
+        [[nodiscard]] named_peers expected_peers() const override {
+            named_peers named;
+            for (const std::size_t other : owner.names_[node]) {
+                named.push_back({owner.lab_.replica(other).node, owner.is_linked(node, other)});
+            }
+            return named;
+        }
+
+        [[nodiscard]] bool misses_peer() const override {
+            return !std::ranges::all_of(expected_peers(), &named_peer::is_linked);
+        }
+
+        /// The lab ticks after each step.
+        void request_tick() override {}
+
+        life_lab& owner;
+        std::size_t node;
+        task_runner tasks;
+        life_cycle life{tasks.loop(), owner.lab_.machine(node).acks(), *this, {}};
+    };
+
+    void advance(std::size_t node, net::nanoseconds step) {
         if (!runs(node)) {
             return;
         }
-        life_cycle& life = *lives_[node];
-        named_peers named;
-        for (const std::size_t other : names_[node]) {
-            named.push_back({lab_.replica(other).node, is_linked(node, other)});
-        }
-        (void)life.advance(now(), named, false,
-                           std::ranges::all_of(named, &named_peer::is_linked) ? "" : "a peer");
-        if (life.is_over()) {
+        static_cast<void>(life(node).notice());
+        lives_[node]->tasks.run_for(step);
+        if (life(node).is_over()) {
             for (std::size_t other = 0; other < lives_.size(); ++other) {
                 unlink(node, other);
             }
@@ -143,7 +166,7 @@ private:
     }
 
     lab lab_;
-    std::vector<std::optional<life_cycle>> lives_;
+    std::vector<std::unique_ptr<process>> lives_;
     cluster_clock clock_{now(), 1'000'000'000};
     std::vector<std::set<std::size_t>> names_;
     std::set<std::pair<std::size_t, std::size_t>> links_;

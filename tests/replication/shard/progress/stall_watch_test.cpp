@@ -1,6 +1,7 @@
 // A linked peer keeps a node loading only as long as it makes progress. The tests play the peers' parts.
+#include "../../task_runner.hpp"
 #include "../delta/part_lab.hpp"
-#include "shard/progress/loading.hpp"
+#include "shard/progress/life_cycle.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -16,7 +17,15 @@ namespace {
 
 using namespace std::chrono_literals;
 
-struct loading_node : part_lab {
+struct loading_node : part_lab, life_host {
+    ~loading_node() override { tasks.end(); }
+
+    [[nodiscard]] named_peers expected_peers() const override { return {}; }
+
+    void request_tick() override {}
+
+    void loaded(const loading_gaps& gaps) override { stalled = gaps.stalled; }
+
     static void answer(peer_link& peer) {
         peer.has_acked = true;
         peer.has_more = false;
@@ -27,14 +36,21 @@ struct loading_node : part_lab {
     /// Calls `act` ten times a second until loading ends, for at most 100 s. Returns the number of seconds, rounded.
     std::int64_t seconds_to_load(const std::function<void()>& act) {
         const net::monotonic_time began = now;
-        while (!start.is_done(now, {}) && now - began < 100s) {
+        life.begin();
+        tasks.spawn(life.run());
+        tasks.run_for();
+        while (life.phase() == codec::node_phase::loading && now - began < 100s) {
             act();
+            static_cast<void>(life.notice());
+            tasks.run_for(100ms);
             now += 100ms;
         }
         return std::chrono::round<std::chrono::seconds>(now - began).count();
     }
 
-    loading start{acks, {}, now};
+    task_runner tasks;
+    life_cycle life{tasks.loop(), acks, *this, {}};
+    stalled_peers stalled;
 };
 
 } // namespace
@@ -54,7 +70,7 @@ BOOST_AUTO_TEST_CASE(wire_unfinished_peer_blocks_start) {
             misbehave(faulty);
         });
         BOOST_TEST(seconds == 10);
-        BOOST_TEST((here.start.stalls().stalled() == stalled_peers{{9, fault}}));
+        BOOST_TEST((here.stalled == stalled_peers{{9, fault}}));
     };
     check("has sent no report", [](peer_link&) {});
     check("does not answer which batches it has", [](peer_link& peer) { peer.has_acked = true; });
@@ -82,7 +98,7 @@ BOOST_FIXTURE_TEST_CASE(the_only_source_is_awaited_until_long_after_its_last_pro
         if (now == began + 25s) {
             joined.vector.advance({2, 1}, 1);
         } else if (now == began + 50s) {
-            start.stalls().record_progress(2);
+            life.record_progress(2);
         }
     });
     BOOST_TEST(seconds == 80);

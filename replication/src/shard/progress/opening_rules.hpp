@@ -1,0 +1,92 @@
+// Decides whether a node that has caught up with its linked peers may open. The function is pure.
+//
+//   const auto verdict = may_open({.emptiness = empty_start{.misses_peer = true}});
+//   if (!verdict) { ... verdict.error() ... }       // the node keeps loading
+//
+// A node with intact data of its own is its own evidence. Any other node could report existing data as missing.
+#pragma once
+
+#include <phoenix/crdt/replica.hpp>
+
+#include <cstddef>
+#include <expected>
+#include <optional>
+#include <variant>
+#include <vector>
+
+namespace phoenix::replication {
+
+/// The knowledge of a node that began without data. All lists of this file are ascending.
+struct empty_start {
+    /// True once the node has everything that one loaded peer had.
+    bool has_source = false;
+    /// The loaded peers whose data has not arrived in full.
+    std::vector<node_id> unfinished = {};
+    /// True if a peer that the options name has not answered.
+    bool misses_peer = false;
+    /// The linked peers that may have data, or may wait for a node that has.
+    std::vector<node_id> undecided = {};
+};
+
+/// The knowledge of a node whose disk is damaged, so that it may have lost writes that it has confirmed.
+struct damaged_start {
+    /// The number of *witnesses*: other members that are intact, and have supplied everything that they had.
+    std::size_t witnesses = 0;
+    /// The other members.
+    std::vector<node_id> missing = {};
+    /// The number of these that are linked, but were emptied or damaged themselves.
+    std::size_t in_doubt = 0;
+};
+
+struct opening_facts {
+    /// True if a peer refuses this node, or has data that conflicts with this node's.
+    bool is_refused = false;
+    /// True if a linked peer is open.
+    bool is_beside_open = false;
+    /// See start_stop_options::starts_leniently.
+    bool starts_leniently = false;
+    std::optional<empty_start> emptiness = {};
+    std::optional<damaged_start> damage = {};
+};
+
+namespace awaited {
+
+/// An open peer that accepts this node.
+struct acceptance {
+    bool operator==(const acceptance&) const = default;
+};
+
+/// Intact data from some of these members.
+struct witnesses {
+    std::vector<node_id> nodes;
+    /// True if all of them are linked, and wait for this node in turn. Only an operator can then end the wait.
+    bool is_hopeless = false;
+    bool operator==(const witnesses&) const = default;
+};
+
+/// The remaining data of one of these loaded peers.
+struct sources {
+    std::vector<node_id> nodes;
+    bool operator==(const sources&) const = default;
+};
+
+/// An answer from the peers that the options name.
+struct named_peers {
+    bool operator==(const named_peers&) const = default;
+};
+
+/// The end of these peers' own wait.
+struct loading_peers {
+    std::vector<node_id> nodes;
+    bool operator==(const loading_peers&) const = default;
+};
+
+} // namespace awaited
+
+using opening_obstacle = std::variant<awaited::acceptance, awaited::witnesses, awaited::sources,
+                                      awaited::named_peers, awaited::loading_peers>;
+using opening_verdict = std::expected<void, opening_obstacle>;
+
+[[nodiscard]] opening_verdict may_open(const opening_facts& facts);
+
+} // namespace phoenix::replication

@@ -1,0 +1,76 @@
+// The rule by which a node that has caught up with its linked peers opens, or keeps loading.
+#include "shard/progress/opening_rules.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <optional>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(opening_rules_test)
+
+namespace {
+
+struct situation {
+    const char* name;
+    opening_facts facts;
+    /// Empty if the node opens.
+    std::optional<opening_obstacle> obstacle = {};
+};
+
+void check_all(const std::vector<situation>& table) {
+    for (const situation& each : table) {
+        const opening_verdict verdict = may_open(each.facts);
+        const bool is_expected = verdict ? !each.obstacle : each.obstacle == verdict.error();
+        BOOST_TEST(is_expected, each.name);
+    }
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(a_node_with_data_opens_unless_it_is_refused) {
+    check_all({
+        {"alone", {}},
+        {"refused", {.is_refused = true}, awaited::acceptance()},
+        {"refused, and lenient", {.is_refused = true, .starts_leniently = true}, awaited::acceptance()},
+        {"refused by one peer, and accepted by an open one", {.is_refused = true, .is_beside_open = true}},
+    });
+}
+
+BOOST_AUTO_TEST_CASE(an_empty_node_needs_a_source_or_the_word_of_all_nodes) {
+    check_all({
+        {"all are empty", {.emptiness = empty_start()}},
+        {"one source is enough",
+         {.emptiness =
+              empty_start{.has_source = true, .unfinished = {2}, .misses_peer = true, .undecided = {3}}}},
+        {"a source has more", {.emptiness = empty_start{.unfinished = {2}}}, awaited::sources{{2}}},
+        {"a peer is silent", {.emptiness = empty_start{.misses_peer = true}}, awaited::named_peers()},
+        {"a peer is loading", {.emptiness = empty_start{.undecided = {3}}}, awaited::loading_peers{{3}}},
+        {"the node with the data may be the one that refuses",
+         {.is_refused = true, .is_beside_open = true, .emptiness = empty_start()},
+         awaited::acceptance()},
+        {"lenient", {.starts_leniently = true, .emptiness = empty_start{.misses_peer = true}}},
+    });
+}
+
+BOOST_AUTO_TEST_CASE(a_damaged_node_needs_half_of_all_members_as_witnesses) {
+    check_all({
+        {"the only member", {.damage = damaged_start()}, awaited::witnesses()},
+        {"one of two", {.damage = damaged_start{.witnesses = 1}}},
+        {"one of three", {.damage = damaged_start{.witnesses = 1, .missing = {3}}}, awaited::witnesses{{3}}},
+        {"two of three", {.damage = damaged_start{.witnesses = 2}}},
+        {"two of four", {.damage = damaged_start{.witnesses = 2, .missing = {4}}}},
+        {"the last member is damaged, too",
+         {.damage = damaged_start{.witnesses = 1, .missing = {3}, .in_doubt = 1}},
+         awaited::witnesses{{3}, true}},
+        {"a source is no witness",
+         {.emptiness = empty_start{.has_source = true}, .damage = damaged_start{.missing = {2}}},
+         awaited::witnesses{{2}}},
+        {"lenient", {.starts_leniently = true, .damage = damaged_start{.missing = {2}}}},
+    });
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing
