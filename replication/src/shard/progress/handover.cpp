@@ -75,9 +75,9 @@ bool handover::is_everybody_stopping(const named_peers& named) const {
            });
 }
 
-bool handover::is_done(net::monotonic_time now, const named_peers& named) const {
+bool handover::is_done(const named_peers& named) const {
     check();
-    return due_ <= now || wanted_.empty() || is_delivered() || is_everybody_stopping(named);
+    return wanted_.empty() || is_delivered() || is_everybody_stopping(named);
 }
 
 void handover::check() const noexcept {

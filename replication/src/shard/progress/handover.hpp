@@ -1,7 +1,7 @@
 // The handover of a stopping node: decides when its process may end.
 //
-//   handover stop(acks, met, now, at_most);
-//   if (stop.is_done(now, named)) { ... }          // after each tick, and at the time next()
+//   handover stop(acks, met);
+//   co_await steps.until([&] { return stop.is_done(named); }, deadline);
 //
 // The process may end once a peer has everything that this node had when the handover began. That peer must not be
 // stopping itself. The node waits a limited time for such a peer. It does not wait if all other nodes are stopping,
@@ -10,7 +10,6 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/net/time.hpp>
 
 #include "base/batch_vector.hpp"
 #include "shard/progress/ack_exchange.hpp"
@@ -26,14 +25,13 @@ namespace phoenix::replication {
 class handover {
 public:
     /// `met` contains the nodes linked so far. `acks` must outlive this object. Precondition: no pending changes.
-    handover(const ack_exchange& acks, std::set<node_id> met, net::monotonic_time now,
-             net::nanoseconds at_most)
-        : acks_(acks), met_(std::move(met)), wanted_(acks.joined()), due_(net::later(now, at_most)) {}
+    handover(const ack_exchange& acks, std::set<node_id> met)
+        : acks_(acks), met_(std::move(met)), wanted_(acks.joined()) {}
 
     /// Records that a link went down. If the peer was stopping, it is not expected to return.
     void link_down(const peer_link& link);
 
-    [[nodiscard]] bool is_done(net::monotonic_time now, const named_peers& named) const;
+    [[nodiscard]] bool is_done(const named_peers& named) const;
 
     /// Returns true if a peer that is not stopping has joined everything that this node had.
     [[nodiscard]] bool is_delivered() const;
@@ -53,9 +51,6 @@ public:
 
     [[nodiscard]] bool is_everybody_stopping(const named_peers& named) const;
 
-    /// The time at which to call is_done() again if no event occurs earlier.
-    [[nodiscard]] net::monotonic_time next() const noexcept { return due_; }
-
 private:
     /// Adds the batches that the peer on a link has. It has all of its own that are in `wanted`.
     static void add_holdings(const ack_exchange& acks, const peer_link& link, const batch_vector& wanted,
@@ -69,7 +64,6 @@ private:
     std::set<node_id> ended_;
     batch_vector at_ended_;
     batch_vector wanted_;
-    net::monotonic_time due_;
 };
 
 } // namespace phoenix::replication

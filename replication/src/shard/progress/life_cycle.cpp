@@ -38,6 +38,8 @@ net::task<> life_cycle::run() {
 net::task<> life_cycle::live() {
     if (stage_ == stage::loading) {
         co_await load();
+    } else if (stage_ == stage::handing_over) {
+        co_await hand_over();
     }
 }
 
@@ -49,6 +51,12 @@ net::task<> life_cycle::load() {
     evidence_.reset();
     enter(stage::open);
     host_.loaded(gaps);
+}
+
+net::task<> life_cycle::hand_over() {
+    co_await steps_.until([this] { return handover_->is_done(host_.expected_peers()); }, handover_due_);
+    enter(stage::over);
+    host_.handed_over();
 }
 
 // --- Transitions.
@@ -77,7 +85,8 @@ void life_cycle::suspend() {
 void life_cycle::stop() {
     if (phase() != node_phase::stopping) {
         enter(stage::handing_over);
-        handover_.emplace(acks_, met_, steps_.now(), options_.handover_max);
+        handover_.emplace(acks_, met_);
+        handover_due_ = net::later(steps_.now(), options_.handover_max);
         steps_.restart();
     }
 }
@@ -103,11 +112,7 @@ net::monotonic_time life_cycle::take_turn() {
     }
     next_turn_ = net::later(steps_.now(), acks_.pace().turn());
     ticked_.notify();
-    if (stage_ == stage::handing_over && handover_->is_done(steps_.now(), host_.expected_peers())) {
-        enter(stage::over);
-        host_.handed_over();
-    }
-    return stage_ == stage::handing_over ? handover_->next() : net::no_deadline;
+    return net::no_deadline;
 }
 
 void life_cycle::link_down(link_id link) {

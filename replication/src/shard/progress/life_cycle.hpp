@@ -100,6 +100,7 @@ private:
 
     [[nodiscard]] net::task<> live();
     [[nodiscard]] net::task<> load();
+    [[nodiscard]] net::task<> hand_over();
 
     /// Changes the stage, and tells the peers.
     void enter(stage next);
@@ -119,6 +120,7 @@ private:
     /// Empty while the node has data of its own.
     std::optional<start_evidence> evidence_;
     std::optional<handover> handover_;
+    net::monotonic_time handover_due_{};
     std::set<node_id> met_;
     net::monotonic_time next_turn_{};
 };
