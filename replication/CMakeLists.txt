@@ -25,7 +25,7 @@ phoenix_optimize(phoenix_node Os
   raft/group/member_watch raft/group/snapshot_receiver raft/group/snapshot_sender raft/group/snapshot_store
   raft/group/state_audit raft/group/state_comparison raft/group/survey raft/group/version_switch raft/kv/kv_lock
   raft/log/disk_id raft/log/log_directory raft/log/partial_snapshot raft/log/record_file raft/log/snapshot_stream
-  shard/consistency/witness_wait shard/delta/delta_options shard/gc/closings shard/gc/counter_pruner
+  shard/consistency/witness_wait shard/delta/delta_options shard/gc/closing_runner shard/gc/closings shard/gc/counter_pruner
   shard/gc/garbage_collector shard/gc/incarnation_pruner shard/gc/rights_collector shard/gc/tombstone_collector
   shard/lag_status shard/persistence/inspection shard/persistence/manifest shard/persistence/recovery
   shard/persistence/snapshot shard/progress/handover shard/progress/loading shard/progress/opening_rules shard/progress/shard_membership

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <utility>
 
 namespace phoenix::replication {
 
@@ -219,11 +220,15 @@ void closings::tick(net::monotonic_time now, protocol_output& out) {
     now_ = now;
     watch_members();
     apply_completed(now);
-    const std::uint64_t changes = members_.changes().count() + acks_.link_changes() + ledger_.revision() +
-                                  barriers_.changes() + wanted_ + 2 * delta_.joined().size() +
-                                  (acks_.phase() == codec::node_phase::open ? 1 : 0);
-    if (std::exchange(changes_seen_, changes) != changes || advance_due_ <= now) {
-        advance();
+    const std::array<std::uint64_t, 7> inputs{members_.changes().count(),
+                                              acks_.link_changes(),
+                                              ledger_.revision(),
+                                              barriers_.changes(),
+                                              wanted_,
+                                              delta_.joined().size(),
+                                              std::to_underlying(acks_.phase())};
+    if (std::exchange(reviewed_, inputs) != inputs) {
+        review();
     }
     if (may_promise()) {
         barriers_.request_seal();
@@ -252,7 +257,7 @@ void closings::tick(net::monotonic_time now, protocol_output& out) {
 }
 
 net::monotonic_time closings::next_tick() const noexcept {
-    net::monotonic_time next = advance_due_;
+    net::monotonic_time next = reviewed_ ? net::no_deadline : net::monotonic_time();
     for (const auto& [id, each] : refused_) {
         next = std::min(next, each.due);
     }
@@ -364,14 +369,8 @@ net::task<> closings::pass() {
     co_await ticked_.until(has_passed);
 }
 
-void closings::advance() {
-    advance_due_ = net::no_deadline;
-    if (view_ != 0 && view_ != barriers_.view()) {
-        give_up();
-    }
-    if (is_closer()) {
-        conclude();
-    }
+void closings::review() {
+    check_view();
     if (find_ended().leq(completed().ended)) {
         closing_due_ = net::no_deadline;
     } else if (closing_due_ == net::no_deadline) {
@@ -384,57 +383,31 @@ void closings::advance() {
     if (wants() > sealed_wants_ || find_opening() != nullptr) {
         barriers_.request_seal();
     }
-    if (!is_closer() && !is_opening_ && acks_.phase() == codec::node_phase::open) {
-        open_if_wanted();
-    }
+    changed_.notify();
 }
 
-void closings::open_if_wanted() {
+bool closings::is_wanted() const {
     const auto wants_next = [this](const codec::barrier& row) {
         return row.wants > completed().id.number;
     };
-    const bool is_requested = wants() != 0 || barriers_.find_row_if(wants_next) != nullptr;
-    if (!is_requested && closing_due_ > now_) {
-        advance_due_ = closing_due_;
-        return;
-    }
-    const bool is_first = barriers_.is_first_member();
-    if (!is_first && wants() == 0) {
-        return;
-    }
-    // A barrier that waits for an absent holder would keep an idle shard awake.
-    const bool is_complete = find_absent() == 0;
-    if (is_first && is_complete && view() != 0 && delta_.others().knows_members()) {
-        is_opening_ = true;
-        request_ = barriers_.ask();
-        return;
-    }
-    // Rows are not retransmitted, so the request for a closing is repeated.
-    if (retry_due_ <= now_ && !is_first && is_complete) {
-        barriers_.request_seal();
-    }
-    if (retry_due_ <= now_ || retry_due_ == net::no_deadline) {
-        retry_due_ = net::later(now_, delta_.options().acks.repeat_interval);
-    }
-    advance_due_ = retry_due_;
+    return is_wanted_here() || barriers_.find_row_if(wants_next) != nullptr;
 }
 
-void closings::conclude() {
-    if (find_silent() != 0) {
-        // A holder that has answered the barrier, but not the closing, has another view, or has given up.
-        if (!barriers_.has_passed(request_)) {
-            retry_due_ = net::no_deadline;
-        } else if (retry_due_ == net::no_deadline) {
-            retry_due_ = net::later(now_, delta_.options().acks.repeat_interval);
-        } else if (retry_due_ <= now_) {
-            return give_up();
-        }
-        advance_due_ = retry_due_;
-        return;
+std::uint64_t closings::open() noexcept {
+    is_opening_ = true;
+    return barriers_.ask();
+}
+
+void closings::complete(net::monotonic_time now) {
+    if (ledger_.complete(offer_->id)) {
+        apply_completed(now);
+    } else {
+        give_up();
     }
-    if (offer_) {
-        return ledger_.complete(offer_->id) ? apply_completed(now_) : give_up();
-    }
+    request_tick();
+}
+
+std::uint64_t closings::offer() {
     // The id exceeds those of all promises, so that a new copy can tell which closing may still complete.
     // Nobody gives a broken promise again.
     codec::closing_id latest = std::max({completed().id, ledger_.promised().id, ledger_.broken()});
@@ -444,14 +417,17 @@ void closings::conclude() {
     const codec::closing_id id{latest.shared + (holders_.size() > 1 ? 1U : 0U), latest.number + 1,
                                to_wire(delta_.self())};
     offer_ = closing{id, answered_.number, holders_, delta_.joined(), find_ended()};
-    retry_due_ = net::no_deadline;
-    request_ = barriers_.ask();
+    return barriers_.ask();
 }
 
-void closings::seal(codec::barrier& row) {
+void closings::check_view() {
     if (view_ != 0 && view_ != barriers_.view()) {
         give_up();
     }
+}
+
+void closings::seal(codec::barrier& row) {
+    check_view();
     if (std::exchange(is_opening_, false) && view() != 0 && barriers_.is_first_member()) {
         answer({row.about, row.asks});
     } else if (const codec::barrier* const opening = find_opening()) {
@@ -494,8 +470,8 @@ void closings::give_up() noexcept {
             ledger_.break_promise();
         }
         offer_.reset();
-        retry_due_ = net::no_deadline;
-        advance_due_ = {};
+        reviewed_.reset();
+        request_tick();
     }
 }
 

@@ -5,7 +5,8 @@
 //   co_await closer.pass();
 //   if (closer.completed().ended.is_closed(origin)) { ... }
 //
-// The first holder, the *closer*, runs a closing after an incarnation has ended, and when a holder asks for one. It
+// The first holder, the *closer*, runs a closing after an incarnation has ended, and when a holder asks for one
+// (closing_runner.hpp). This class is the part of each holder. A closing
 // consists of two barriers (shard/progress/barriers.hpp), which the same processes answer from their disks:
 //
 // 1. A holder answers the first one only if it has the closer's *view*: the same holders in the same incarnations, and
@@ -28,6 +29,7 @@
 #include "shard/progress/barriers.hpp"
 #include "shard/replicator/replicator.hpp"
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -91,6 +93,47 @@ public:
     /// Returns the node for which a wanted closing waits; 0 if there is none.
     [[nodiscard]] node_id find_blocker() const;
 
+    // --- For the closing_runner.
+
+    /// Notified when the result of one of the functions below may have changed.
+    [[nodiscard]] change_signal& changed() noexcept { return changed_; }
+
+    /// True if this holder, or any holder, has asked for a closing.
+    [[nodiscard]] bool is_wanted_here() const noexcept { return wants() != 0; }
+
+    [[nodiscard]] bool is_wanted() const;
+
+    /// The time from which ended incarnations call for a closing; no_deadline if all are closed.
+    [[nodiscard]] net::monotonic_time due() const noexcept { return closing_due_; }
+
+    /// Returns a guest, or else a participant without a link; 0 if there is none.
+    [[nodiscard]] node_id find_absent() const;
+
+    [[nodiscard]] bool may_open() const { return view() != 0 && delta_.others().knows_members(); }
+
+    /// Begins a closing, and returns the request of its first barrier. The next seal() makes this process the closer,
+    /// unless the view has changed until then.
+    [[nodiscard]] std::uint64_t open() noexcept;
+
+    [[nodiscard]] bool is_opening() const noexcept { return is_opening_; }
+
+    [[nodiscard]] bool is_closer() const noexcept {
+        return view_ != 0 && answered_.origin == to_wire(delta_.self());
+    }
+
+    /// Returns a holder that has not answered the present barrier of the closing; 0 if all have.
+    [[nodiscard]] node_id find_silent() const;
+
+    /// Fixes the horizon, and returns the request of the second barrier. Precondition: all have answered the first.
+    [[nodiscard]] std::uint64_t offer();
+
+    /// Precondition: all holders have answered the second barrier.
+    void complete(net::monotonic_time now);
+
+    /// Gives up if the view is no longer that of the present closing.
+    void check_view();
+    void give_up() noexcept;
+
 private:
     struct link_state {
         crdt::replica_id peer;
@@ -127,29 +170,19 @@ private:
     [[nodiscard]] crdt::dot_vector find_ended() const;
     /// Returns a node that has had a link to this process, and is neither a participant nor removed; 0 if there is none.
     [[nodiscard]] node_id find_guest() const;
-    /// Returns a guest, or else a participant without a link; 0 if there is none.
-    [[nodiscard]] node_id find_absent() const;
     /// Returns barriers::view(); 0 while this node may not know all holders.
     [[nodiscard]] std::uint64_t view() const;
 
-    // --- The steps of a closing.
+    // --- A holder's part in a closing.
 
-    void advance();
-    void open_if_wanted();
-    /// Ends the closer's present barrier if all holders have answered it.
-    void conclude();
+    /// Reacts to a change of the members, the links, the ledger or the barriers.
+    void review();
+
     void answer(const codec::vector_entry& opening);
-    void give_up() noexcept;
     /// Returns the row of a closer whose first barrier this node can answer; null if there is none.
     [[nodiscard]] const codec::barrier* find_opening() const;
     [[nodiscard]] bool may_promise() const noexcept;
-    /// Returns a holder that has not answered the present barrier of the closing; 0 if all have.
-    [[nodiscard]] node_id find_silent() const;
     [[nodiscard]] bool is_answered(const closing& other) const noexcept;
-
-    [[nodiscard]] bool is_closer() const noexcept {
-        return view_ != 0 && answered_.origin == to_wire(delta_.self());
-    }
 
     /// Returns the value for codec::barrier::wants.
     [[nodiscard]] std::uint64_t wants() const noexcept {
@@ -181,8 +214,7 @@ private:
     std::vector<crdt::replica_id> holders_;
     /// That closing, once its closer has fixed the horizon.
     std::optional<closing> offer_;
-    /// The closer's latest barrier. `is_opening_` is true from its first request until the next seal().
-    std::uint64_t request_ = 0;
+    /// True from open() until the next seal().
     bool is_opening_ = false;
     bool is_latest_closer_ = false;
 
@@ -198,15 +230,13 @@ private:
     bool awaits_horizon_ = false;
     /// The value of closing_ledger::revision() at the last send_reports(); empty if there is a new link.
     std::optional<std::uint64_t> reported_;
-    /// A sum of counters that changes whenever advance() may have something to do.
-    std::uint64_t changes_seen_ = 0;
+    /// The counters of all that review() depends on, at its last call; empty if another call is due.
+    std::optional<std::array<std::uint64_t, 7>> reviewed_;
+    change_signal changed_;
     /// The time of the last tick.
     net::monotonic_time now_{};
-    /// The time from which ended incarnations call for a closing; no_deadline if all are closed.
+    /// See due().
     net::monotonic_time closing_due_ = net::no_deadline;
-    /// The time at which a request or a closing counts as lost, and the time of the next advance().
-    net::monotonic_time retry_due_ = net::no_deadline;
-    net::monotonic_time advance_due_ = net::no_deadline;
 };
 
 } // namespace phoenix::replication

@@ -42,6 +42,7 @@ garbage_collector::garbage_collector(const context& given, const gc_options& opt
 }
 
 void garbage_collector::start(net::scope& children) {
+    children.spawn(closing_.run([this] { return runner_.run(); }));
     if (std::ranges::any_of(objects_.types().all(), &object_type::keeps_rights)) {
         children.spawn(taking_over_.run([this] { return rights_.run(); }));
     }
@@ -212,7 +213,8 @@ void garbage_collector::members_changed() {
 void garbage_collector::restart() {
     draft_.reset();
     closings_.restart();
-    for (procedure* const each : {&forgetting_, &collecting_, &folding_, &taking_over_, &retiring_}) {
+    for (procedure* const each :
+         {&closing_, &forgetting_, &collecting_, &folding_, &taking_over_, &retiring_}) {
         each->restart();
     }
 }

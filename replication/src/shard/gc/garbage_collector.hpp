@@ -16,6 +16,7 @@
 #include <phoenix/replication/status.hpp>
 
 #include "base/procedure.hpp"
+#include "shard/gc/closing_runner.hpp"
 #include "shard/gc/closings.hpp"
 #include "shard/gc/counter_pruner.hpp"
 #include "shard/gc/expiry_sweeper.hpp"
@@ -143,6 +144,11 @@ private:
     procedure retiring_{host_};
     memory_census census_;
     closings closings_;
+    /// Unlike the others, a closing goes on while the node stops, so that no holder is left with its promise.
+    const procedure::host closing_host_{host_.loop, closings_.changed(), [this] { return !is_closed_; },
+                                        host_.request_tick, host_.report_failure};
+    procedure closing_{closing_host_};
+    closing_runner runner_{closing_, closings_, barriers_, delta_};
     tombstone_collector forgetter_;
     tombstone_collector collector_;
     counter_pruner pruner_;
