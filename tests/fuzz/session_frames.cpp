@@ -20,6 +20,7 @@
 
 #include "../codec/random_frames.hpp"
 #include "../codec/read_again.hpp"
+#include "../replication/shard/delta/driven_replicator.hpp"
 #include "hearsay.hpp"
 #include "shard/replicator/replicator.hpp"
 #include "transport/handshake.hpp"
@@ -209,7 +210,7 @@ delta_options small() {
 struct node {
     explicit node(const crdt::replica_id& self)
         : objects(types(), self, {.key_bytes_max = bounds.key_bytes_max, .clock = {}}),
-          machine(objects, members, small()) {
+          driven(objects, members, small()) {
         objects.set_wall_time(wall_us);
     }
 
@@ -226,7 +227,8 @@ struct node {
 
     object_store objects;
     member_list members{objects.self().node, {}};
-    replicator machine;
+    testing::driven_replicator driven;
+    replicator& machine = *driven;
 };
 
 [[nodiscard]] bool is_honest(std::uint64_t node) {
@@ -362,7 +364,7 @@ struct cluster {
         for (int round = 0;; ++round) {
             expect(round < 1000);
             protocol_output said;
-            victim.machine.tick(now, said);
+            victim.driven.tick(now, said);
             for (const protocol_output::failed_link& failed : said.failed) {
                 // The victim must never close the link to the honest node.
                 expect(failed.link != honest_link);
@@ -371,7 +373,7 @@ struct cluster {
                 }
             }
             protocol_output answered;
-            honest.machine.tick(now, answered);
+            honest.driven.tick(now, answered);
             expect(answered.failed.empty());
             std::size_t moved = 0;
             for (const auto& [link, frame] : said.frames) {

@@ -113,6 +113,7 @@ std::vector<protocol*> shard::protocols() {
 
 void shard::start(net::scope& children) {
     children.spawn(life_.run());
+    children.spawn(delta_.receive_transfers());
     children.spawn(close_full_batches());
     children.spawn(subscribers_.run());
     children.spawn(repair_.run());

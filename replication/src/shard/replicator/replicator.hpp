@@ -1,6 +1,7 @@
-// Delta synchronization of one node with its peers, as a pure state machine: no socket, no clock, no coroutine.
+// Delta synchronization of one node with its peers, as a state machine without a socket or a clock.
 //
 //   replicator sync(objects, members);
+//   children.spawn(sync.receive_transfers());
 //   sync.link_up(now, link, {peer});                // a session is authenticated
 //   sync.receive(now, link, frame);                 // a frame that came on this link
 //   objects.edit<...>(...);                         // changes made here
@@ -122,6 +123,9 @@ public:
         return incoming_.is_active() || !rejoin_.uncovered().is_empty() || context_.marks.has_kept() ||
                joined().size() != origins_ticked_;
     }
+
+    /// See incoming_transfer::run().
+    [[nodiscard]] net::task<> receive_transfers() { return incoming_.run(); }
 
     // --- Local changes.
 
@@ -330,7 +334,7 @@ private:
     batch_builder own_{context_};
     source_selector sources_{context_};
     rejoiner rejoin_{context_, own_, sources_, *this};
-    incoming_transfer incoming_{context_, rejoin_};
+    incoming_transfer incoming_{context_, rejoin_, [this] { request_tick(); }};
     transfer_progress interrupted_;
     durable_source last_durable_;
     std::map<link_id, link_state> links_;

@@ -2,6 +2,7 @@
 
 #include <phoenix/codec/detail/messages.hpp>
 #include <phoenix/config.hpp>
+#include <phoenix/net/loop.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
 #include <fmt/format.h>
@@ -50,6 +51,137 @@ result<> sync_failure(errc code, node_id peer, std::uint64_t received = 0) {
 
 } // namespace
 
+// --- The procedure.
+
+net::task<> incoming_transfer::run() {
+    for (;;) {
+        const link_id source = co_await choose_source();
+        try {
+            co_await receive_transfer(source);
+        } catch (const std::exception& e) {
+            if (net::loop::is_cancellation(std::current_exception())) {
+                throw;
+            }
+            context_.out.fail(source, e.what());
+            announced_.erase(source);
+            finish_sync(now_, context_.acks.links().at(source), errc::interrupted);
+            if (target_) {
+                end(now_, context_.acks.links().at(source).has);
+            }
+        }
+        request_tick_();
+    }
+}
+
+net::task<link_id> incoming_transfer::choose_source() {
+    for (;;) {
+        co_await next_tick();
+        if (sync_) {
+            const peer_link& from = context_.acks.links().at(sync_->link);
+            const std::optional<errc> obstacle = find_sync_obstacle(from);
+            if (!obstacle) {
+                co_return from.id;
+            }
+            finish_sync(now_, from, *obstacle);
+        }
+        const peer_link* const offering = find_offer();
+        if (offering != nullptr && context_.acks.others().is_complete(offering->peer.node)) {
+            co_return offering->id;
+        }
+        warn_of_incomplete(offering);
+    }
+}
+
+net::task<> incoming_transfer::receive_transfer(link_id source) {
+    // The link is up as long as `target_` is set.
+    const peer_link& from = context_.acks.links().at(source);
+    request_from(from);
+
+    // Meanwhile, receive() joins the objects.
+    while (target_ && !last_frame_) {
+        if (net::later(target_->progress, context_.options.stall_max) <= now_) {
+            co_return cancel(now_, from);
+        }
+        co_await next_tick();
+    }
+    while (target_ && !context_.marks.sweep_some()) {
+        // The sender must not take a long sweep for a stall.
+        if (net::later(target_->progress, context_.options.stall_max / 4) <= now_) {
+            acknowledge(now_, from, last_frame_->messages);
+        }
+        co_await next_tick();
+    }
+    if (target_) {
+        complete(now_, from);
+    }
+}
+
+net::task<> incoming_transfer::next_tick() {
+    ticked_.reset();
+    co_await ticked_.wait();
+}
+
+net::monotonic_time incoming_transfer::wake(net::monotonic_time now) noexcept {
+    now_ = now;
+    ticked_.set();
+    if (!target_) {
+        return incomplete_due_;
+    }
+    // Nothing else causes the next tick of a sweep.
+    return last_frame_ ? now : net::later(target_->progress, context_.options.stall_max);
+}
+
+const peer_link* incoming_transfer::find_offer() {
+    std::erase_if(announced_,
+                  [this](const auto& each) { return each.second.leq(context_.joined.vector.entries()); });
+    const peer_link* complete = nullptr;
+    const peer_link* incomplete = nullptr;
+    for (const auto& [link, has] : announced_) {
+        const peer_link& from = context_.acks.links().at(link);
+        if (!context_.acks.others().is_complete(from.peer.node)) {
+            incomplete = &from;
+        } else if (complete == nullptr || (complete->id <= last_source_ && link > last_source_)) {
+            complete = &from;
+        }
+    }
+    return complete != nullptr ? complete : incomplete;
+}
+
+void incoming_transfer::warn_of_incomplete(const peer_link* offering) {
+    if (offering == nullptr) {
+        incomplete_due_ = net::no_deadline;
+    } else if (incomplete_due_ == net::no_deadline) {
+        incomplete_due_ = net::later(now_, context_.options.stall_max);
+        request_tick_();
+    } else if (incomplete_due_ <= now_) {
+        incomplete_due_ = net::later(now_, between_incomplete_warnings);
+        context_.out.log(
+            net::log_level::warning, "transfer_incomplete",
+            fmt::format("this node needs a state transfer, but node {}, which offers one, has skipped "
+                        "some objects or changes: give that node the types of its peers",
+                        offering->peer.node),
+            {{"peer", offering->peer.node}});
+    }
+}
+
+void incoming_transfer::request_from(const peer_link& from) {
+    const auto earlier = completed_.find(from.peer.node);
+    const bool is_same = earlier != completed_.end() && earlier->second.source == from.peer;
+    reported_ = from.has;
+    target_.emplace(++requests_, from.id, now_);
+    context_.out.log(net::log_level::info, "transfer_requested",
+                     fmt::format("requesting a state transfer from node {}", from.peer.node),
+                     {{"peer", from.peer.node}});
+    const codec::identity since_of = sync_ ? codec::identity() : to_wire(from.peer);
+    const std::uint64_t since = sync_ ? codec::since_ever : is_same ? earlier->second.until : 0;
+    context_.out.send(from.id, codec::encode(codec::transfer_request{requests_, since_of, since,
+                                                                     context_.marks.can_resume(from.peer)},
+                                             context_.options.frames));
+    request_tick_();
+}
+
+// --- The frames.
+
 void incoming_transfer::receive(net::monotonic_time now, const peer_link& from,
                                 const codec::received_frame& frame) {
     switch (frame.kind()) {
@@ -77,30 +209,6 @@ void incoming_transfer::receive_behind(const peer_link& from, const codec::recei
     const auto message = codec::decode<codec::behind>(frame.payload(), context_.options.frames);
     context_.acks.guard().check_vector(from.peer, message.has, context_.joined.vector.entries());
     announced_[from.id] = from_wire(message.has);
-}
-
-net::monotonic_time incoming_transfer::serve(net::monotonic_time now) {
-    if (last_frame_) {
-        const peer_link& from = context_.acks.links().at(target_->from());
-        try {
-            sweep(now, from);
-        } catch (const std::system_error& e) {
-            context_.out.fail(from.id, e.what());
-            end(now, from.has);
-        }
-        // Nothing else causes the next tick, in which the sweep goes on, or its result is noticed.
-        return now;
-    }
-    if (target_) {
-        const net::monotonic_time stalled = net::later(target_->progress, context_.options.stall_max);
-        if (stalled > now) {
-            return stalled;
-        }
-        cancel(now, context_.acks.links().at(target_->from()));
-    }
-    const net::monotonic_time due = request(now);
-    check();
-    return due;
 }
 
 void incoming_transfer::request_full_sync(node_id node, sync_callback callback) {
@@ -141,63 +249,6 @@ void incoming_transfer::finish_sync(net::monotonic_time now, const peer_link& fr
             {failure ? sync_failure(*failure, from.peer.node, received.objects) : result<>(), received});
         sync_.reset();
     }
-}
-
-net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
-    if (sync_) {
-        const peer_link& from = context_.acks.links().at(sync_->link);
-        const std::optional<errc> obstacle = find_sync_obstacle(from);
-        if (!obstacle) {
-            return request_from(now, from);
-        }
-        finish_sync(now, from, *obstacle);
-    }
-    const peer_link* complete = nullptr;
-    const peer_link* incomplete = nullptr;
-    for (const auto& [link, has] : announced_) {
-        if (has.leq(context_.joined.vector.entries())) {
-            continue;
-        }
-        const peer_link& from = context_.acks.links().at(link);
-        if (!context_.acks.others().is_complete(from.peer.node)) {
-            incomplete = &from;
-        } else if (complete == nullptr || (complete->id <= last_source_ && link > last_source_)) {
-            complete = &from;
-        }
-    }
-    if (complete != nullptr) {
-        return request_from(now, *complete);
-    }
-    if (incomplete == nullptr) {
-        incomplete_due_ = net::no_deadline;
-    } else if (incomplete_due_ == net::no_deadline) {
-        incomplete_due_ = net::later(now, context_.options.stall_max);
-    } else if (incomplete_due_ <= now) {
-        incomplete_due_ = net::later(now, between_incomplete_warnings);
-        context_.out.log(
-            net::log_level::warning, "transfer_incomplete",
-            fmt::format("this node needs a state transfer, but node {}, which offers one, has skipped "
-                        "some objects or changes: give that node the types of its peers",
-                        incomplete->peer.node),
-            {{"peer", incomplete->peer.node}});
-    }
-    return incomplete_due_;
-}
-
-net::monotonic_time incoming_transfer::request_from(net::monotonic_time now, const peer_link& from) {
-    const auto earlier = completed_.find(from.peer.node);
-    const bool is_same = earlier != completed_.end() && earlier->second.source == from.peer;
-    reported_ = from.has;
-    target_.emplace(++requests_, from.id, now);
-    context_.out.log(net::log_level::info, "transfer_requested",
-                     fmt::format("requesting a state transfer from node {}", from.peer.node),
-                     {{"peer", from.peer.node}});
-    const codec::identity since_of = sync_ ? codec::identity() : to_wire(from.peer);
-    const std::uint64_t since = sync_ ? codec::since_ever : is_same ? earlier->second.until : 0;
-    context_.out.send(from.id, codec::encode(codec::transfer_request{requests_, since_of, since,
-                                                                     context_.marks.can_resume(from.peer)},
-                                             context_.options.frames));
-    return net::later(now, context_.options.stall_max);
 }
 
 transfer_target* incoming_transfer::find(const peer_link& from, std::uint64_t transfer) noexcept {
@@ -340,6 +391,12 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
             return cancel(now, from);
         }
     }
+    batch_vector all = context_.joined.vector.entries();
+    all.merge(target->has());
+    if (!target->vectors().mark.batches.leq(all)) {
+        throw_error(errc::protocol_violation,
+                    "receiving a transfer: expected its vector to cover its watermark, found a lower one");
+    }
     // This node now lacks the data that the peer has skipped or left out, too.
     skipped_.insert(skipped_.end(), message.left_out.begin(), message.left_out.end());
     for (const std::uint64_t type : skipped_) {
@@ -348,27 +405,12 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
     context_.marks.begin_sweep(std::move(message.omitted));
     last_frame_ = std::move(message);
     target->progress = now;
-    sweep(now, from);
-}
-
-void incoming_transfer::sweep(net::monotonic_time now, const peer_link& from) {
-    if (context_.marks.sweep_some()) {
-        complete(now, from);
-    } else if (net::later(target_->progress, context_.options.stall_max / 4) <= now) {
-        acknowledge(now, from, last_frame_->messages);
-    }
 }
 
 void incoming_transfer::complete(net::monotonic_time now, const peer_link& from) {
     const transfer_vectors brought = target_->vectors();
     // Batches of retired incarnations may have arrived during the sweep.
     rejoin_.retired().admit(now, from, brought.has);
-    batch_vector all = context_.joined.vector.entries();
-    all.merge(brought.has);
-    if (!brought.mark.batches.leq(all)) {
-        throw_error(errc::protocol_violation,
-                    "receiving a transfer: expected its vector to cover its watermark, found a lower one");
-    }
     // The sender and the origins wait for these acks.
     context_.acks.schedule(now, from.peer);
     for (const auto& [origin, number] : brought.has) {

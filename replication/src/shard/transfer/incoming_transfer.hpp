@@ -1,8 +1,9 @@
 // Receives state transfers, one at a time. This node needs one if it lacks batches that its peers no longer keep.
 //
-//   incoming_transfer transfers(context, uncovered);
+//   incoming_transfer transfers(context, rejoin, request_tick);
+//   children.spawn(transfers.run());
 //   transfers.receive(now, peer, frame);
-//   transfers.serve(now);                           // requests a transfer if this node needs one
+//   transfers.serve(now);                           // in each tick
 //
 // A peer that no longer keeps such a batch announces this in a `behind` frame. This node then requests a transfer from
 // one of the peers that sent such a frame. A peer is incomplete if it has skipped objects or changes that this node can
@@ -18,6 +19,8 @@
 
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/status.hpp>
@@ -40,8 +43,11 @@ class incoming_transfer {
 public:
     using sync_callback = std::function<void(const result<transfer_status>&)>;
 
-    incoming_transfer(delta_context& context, rejoiner& rejoin) noexcept
-        : context_(context), rejoin_(rejoin) {}
+    incoming_transfer(delta_context& context, rejoiner& rejoin, std::function<void()> request_tick) noexcept
+        : context_(context), rejoin_(rejoin), request_tick_(std::move(request_tick)) {}
+
+    /// Requests a transfer whenever this node needs one, and completes or cancels it. Ends only by cancellation.
+    [[nodiscard]] net::task<> run();
 
     [[nodiscard]] bool is_active() const noexcept { return target_.has_value(); }
 
@@ -64,11 +70,15 @@ public:
     /// ignored. Throws std::system_error if the peer violated the protocol.
     void receive(net::monotonic_time now, const peer_link& from, const codec::received_frame& frame);
 
-    /// Requests a transfer if this node needs one, continues a sweep, and cancels a transfer that makes no progress.
-    /// Returns the latest time for the next call.
-    net::monotonic_time serve(net::monotonic_time now);
+    /// Wakes run() if a transfer is offered, wanted or active, and tells it the time. Returns the latest time for the next
+    /// call.
+    net::monotonic_time serve(net::monotonic_time now) noexcept {
+        return target_ || sync_ || !announced_.empty() || incomplete_due_ != net::no_deadline
+                   ? wake(now)
+                   : net::no_deadline;
+    }
 
-    /// Makes the next serve() request all objects of a node. Calls `callback` once, perhaps before returning. The
+    /// Requests all objects of a node after the next serve(). Calls `callback` once, perhaps before returning. The
     /// callback must neither throw nor use this object.
     void request_full_sync(node_id node, sync_callback callback);
 
@@ -87,6 +97,23 @@ private:
         sync_callback callback;
     };
 
+    // --- The procedure.
+
+    /// Waits until a peer can supply a transfer that this node needs, and returns its link.
+    [[nodiscard]] net::task<link_id> choose_source();
+    /// Returns early if the transfer is cancelled, or its link ends.
+    [[nodiscard]] net::task<> receive_transfer(link_id source);
+    /// Waits for the next serve(), which updates `now_`.
+    [[nodiscard]] net::task<> next_tick();
+    [[nodiscard]] net::monotonic_time wake(net::monotonic_time now) noexcept;
+
+    /// Returns a complete peer whose `behind` frame lists batches that this node lacks, or else an incomplete one, or null.
+    [[nodiscard]] const peer_link* find_offer();
+    void warn_of_incomplete(const peer_link* offering);
+    void request_from(const peer_link& from);
+
+    // --- The frames.
+
     /// Returns the reason why a full sync from this peer is not safe, if there is one.
     [[nodiscard]] std::optional<errc> find_sync_obstacle(const peer_link& from) const;
     /// Reports the outcome of the full sync, if there is one from this peer.
@@ -94,7 +121,6 @@ private:
     /// Joins the objects of a frame by calling join(changed), or holds them, and acknowledges the frame.
     template <class Join>
     void take(net::monotonic_time now, const peer_link& from, const codec::received_frame& frame, Join join);
-    net::monotonic_time request_from(net::monotonic_time now, const peer_link& from);
     void receive_behind(const peer_link& from, const codec::received_frame& frame);
     void receive_begin(net::monotonic_time now, const peer_link& from, const codec::received_frame& frame);
     void receive_objects(net::monotonic_time now, const peer_link& from, const codec::received_frame& frame);
@@ -105,19 +131,18 @@ private:
     void acknowledge(net::monotonic_time now, const peer_link& from, std::uint64_t messages);
     /// Cancels the transfer, and returns true, if the peer has not reported these batches.
     bool cancel_if_unreported(net::monotonic_time now, const peer_link& from, const batch_vector& has);
-    /// Sweeps some objects, and completes the transfer after the last one.
-    void sweep(net::monotonic_time now, const peer_link& from);
     void complete(net::monotonic_time now, const peer_link& from);
     void cancel(net::monotonic_time now, const peer_link& from);
     /// The batches in `covering` contain all changes that the transfer has brought.
     void end(net::monotonic_time now, const batch_vector& covering, bool is_complete = false);
-    /// Requests a transfer from a peer whose `behind` frame lists batches that this node lacks. Returns the time for
-    /// the next call of serve().
-    net::monotonic_time request(net::monotonic_time now);
     void check() const noexcept;
 
     delta_context& context_;
     rejoiner& rejoin_;
+    const std::function<void()> request_tick_;
+    net::event ticked_;
+    /// The time of the last wake().
+    net::monotonic_time now_{};
     std::optional<transfer_target> target_;
     /// The batches that the sender had reported at the time of the request. It had them when it read any object.
     batch_vector reported_;

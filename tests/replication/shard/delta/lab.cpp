@@ -32,7 +32,7 @@ lab::node lab::make(std::size_t index) {
         std::make_unique<object_store>(types_, crdt::replica_id{node_id(index + 1), ++incarnations_},
                                        store_options{options_.frames.key_bytes_max, {}});
     made.members = std::make_unique<member_list>(made.objects->self().node, std::vector<node_id>());
-    made.machine = std::make_unique<replicator>(*made.objects, *made.members, options_);
+    made.machine = std::make_unique<driven_replicator>(*made.objects, *made.members, options_);
     return made;
 }
 
@@ -68,6 +68,7 @@ void lab::restart(std::size_t node) {
     for (std::size_t other = 0; other < nodes_.size(); ++other) {
         disconnect(node, other);
     }
+    nodes_[node].machine.reset();
     nodes_[node] = make(node);
 }
 
@@ -120,7 +121,7 @@ std::error_code lab::refusal(std::size_t from, std::size_t to, const codec::fram
 
 void lab::tick(std::size_t node) {
     protocol_output output;
-    machine(node).tick(now_, output);
+    nodes_.at(node).machine->tick(now_, output);
     for (const protocol_output::log_record& each : output.records) {
         if (each.level >= net::log_level::warning) {
             logged_.push_back(each.text);
@@ -163,7 +164,7 @@ void lab::pass(net::nanoseconds length) {
         }
         net::monotonic_time next = end;
         for (const node& each : nodes_) {
-            next = std::min(next, each.machine->next_tick());
+            next = std::min(next, (*each.machine)->next_tick());
         }
         if (now_ >= end) {
             return;

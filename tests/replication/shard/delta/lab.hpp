@@ -15,6 +15,7 @@
 #include <phoenix/crdt/resettable_counter.hpp>
 
 #include "../progress/holders.hpp"
+#include "driven_replicator.hpp"
 #include "shard/replicator/replicator.hpp"
 
 #include <chrono>
@@ -47,7 +48,7 @@ public:
 
     [[nodiscard]] object_store& objects(std::size_t node) { return *nodes_.at(node).objects; }
 
-    [[nodiscard]] replicator& machine(std::size_t node) { return *nodes_.at(node).machine; }
+    [[nodiscard]] replicator& machine(std::size_t node) { return **nodes_.at(node).machine; }
 
     /// Returns how many other nodes have confirmed the node's own batches up to `number`.
     [[nodiscard]] std::size_t holders(std::size_t node, std::uint64_t number) {
@@ -130,7 +131,7 @@ private:
     struct node {
         std::unique_ptr<object_store> objects;
         std::unique_ptr<member_list> members;
-        std::unique_ptr<replicator> machine;
+        std::unique_ptr<driven_replicator> machine;
     };
 
     struct line {

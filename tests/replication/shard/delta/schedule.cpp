@@ -5,6 +5,7 @@
 #include <phoenix/crdt/register.hpp>
 
 #include "../../shared_types.hpp"
+#include "driven_replicator.hpp"
 #include "shard/replicator/replicator.hpp"
 
 #include <algorithm>
@@ -91,12 +92,13 @@ struct member {
     member(const crdt::replica_id& self, const delta_options& options)
         : objects(
               std::make_unique<object_store>(types(), self, store_options{options.frames.key_bytes_max, {}})),
-          machine(std::make_unique<replicator>(*objects, *members, options)) {}
+          driven(std::make_unique<driven_replicator>(*objects, *members, options)) {}
 
     std::unique_ptr<object_store> objects;
     std::unique_ptr<member_list> members =
         std::make_unique<member_list>(objects->self().node, std::vector<node_id>());
-    std::unique_ptr<replicator> machine;
+    std::unique_ptr<driven_replicator> driven;
+    replicator* machine = &**driven;
     /// True if something happened since the last tick.
     bool is_restless = false;
 };
@@ -262,7 +264,7 @@ struct schedule::world {
         member& of = nodes[index];
         of.is_restless = false;
         protocol_output output;
-        of.machine->tick(now, output);
+        of.driven->tick(now, output);
         note_sealed(of);
         for (const auto& [link, frame] : output.frames) {
             for (wire& w : wires) {
@@ -382,6 +384,7 @@ struct schedule::world {
             }
         }
         count(nodes[index]);
+        nodes[index].driven.reset();
         nodes[index] = member(next_replica(index), options);
         ++counts->restarts;
     }
