@@ -4,7 +4,7 @@ set(PHOENIX_FUZZ_SECONDS 10 CACHE STRING "Seconds for which ctest runs each fuzz
 phoenix_sources(sources)
 foreach(source IN LISTS sources)
   cmake_path(GET source STEM name)
-  set(libraries phoenix::replication)
+  set(libraries phoenix::replication phoenix::net_sim)
   if(name MATCHES "^resp")
     if(NOT PHOENIX_EXAMPLES)
       continue()

@@ -12,9 +12,9 @@
 
 #include <phoenix/codec/detail/list_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 
+#include "base/tick_agenda.hpp"
 #include "cluster/member_list.hpp"
 
 #include <cstdint>
@@ -27,7 +27,7 @@ namespace phoenix::replication {
 class holder_record {
 public:
     /// The arguments must outlive the record. It sets `work` when this node's row needs a change.
-    holder_record(const member_list& members, net::loop& owner, net::event& work) noexcept
+    holder_record(const member_list& members, net::loop& owner, tick_agenda& work) noexcept
         : members_(members), loop_(owner), work_(work) {}
 
     // --- This node's copies.
@@ -65,7 +65,7 @@ private:
 
     const member_list& members_;
     net::loop& loop_;
-    net::event& work_;
+    tick_agenda& work_;
     std::multiset<std::pair<std::uint64_t, std::uint16_t>> own_;
     std::uint64_t claim_ = first_claim;
     codec::raft_member_list list_;

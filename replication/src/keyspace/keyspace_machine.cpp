@@ -46,7 +46,7 @@ keyspace_machine::keyspace_machine(service_state& shared, const keyspace_options
                  space_.shared.request_tick();
              },
              [this](std::uint32_t shard) {
-                 wake_for_batches(shard);
+                 wake_copy(shard);
                  space_.shared.request_tick();
              }} {
     for (std::uint32_t number = 0; number < options.shards; ++number) {
@@ -248,7 +248,7 @@ void keyspace_machine::receive(net::monotonic_time now, link_id link, const code
                     fmt::format("expected a shard below {}, found {}", slots_.size(), part.address.shard));
     }
     const auto shard = static_cast<std::uint32_t>(part.address.shard);
-    wake_for_batches(shard);
+    wake_copy(shard);
     slots_[shard].shard.receive(now, link, part);
 }
 
@@ -291,11 +291,11 @@ void keyspace_machine::detach() noexcept {
 // --- Ticks.
 
 void keyspace_machine::wake(std::uint32_t shard) {
-    slots_[shard].needs_tick = true;
-    wake_for_batches(shard);
+    slots_[shard].found = news::all;
+    wake_copy(shard);
 }
 
-void keyspace_machine::wake_for_batches(std::uint32_t shard) {
+void keyspace_machine::wake_copy(std::uint32_t shard) {
     if (!slots_[shard].is_woken) {
         woken_.push_back(shard);
         slots_[shard].is_woken = true;
@@ -359,11 +359,7 @@ void keyspace_machine::tick(net::monotonic_time now, protocol_output& out) {
         }
     }
     for (auto each = timers_.begin(); each != timers_.end() && each->first <= now; ++each) {
-        if (slots_[each->second].tick_due <= now) {
-            wake(each->second);
-        } else {
-            wake_for_batches(each->second);
-        }
+        wake_copy(each->second);
     }
     constexpr std::size_t listing_steps_per_tick = 4096;
     space_.listing_steps = listing_steps_per_tick;
@@ -393,14 +389,11 @@ void keyspace_machine::tick_shard(net::monotonic_time now, std::uint32_t shard) 
     slot& due = slots_[shard];
     due.is_woken = false;
     try {
-        if (std::exchange(due.needs_tick, false) || !due.requests.empty() || due.shard.needs_tick()) {
-            const net::monotonic_time requests_due = due.requests.serve(now);
-            due.tick_due = std::min(requests_due, due.shard.tick(now, !due.requests.empty(), outgoing_));
-            schedule(shard, due.tick_due);
-        } else {
-            due.tick_due = std::min(due.tick_due, due.shard.copy()->exchange_batches());
-            schedule(shard, std::min(due.tick_due, due.shard.copy()->data().delta().batch_due()));
-        }
+        shard_copy* const copy = due.shard.copy();
+        const bool has_requests = !due.requests.empty() || (copy != nullptr && !copy->watches().empty());
+        const news found = std::exchange(due.found, news::none) | (has_requests ? news::all : news::none);
+        const net::monotonic_time requests_due = has_requests ? due.requests.serve(now) : net::no_deadline;
+        schedule(shard, std::min(requests_due, due.shard.tick(now, found, !due.requests.empty(), outgoing_)));
         const bool was_throttled = std::exchange(due.is_throttled, due.shard.is_throttled());
         if (due.is_throttled && !was_throttled) {
             ++space_.shared.throttled_shards;
@@ -409,8 +402,8 @@ void keyspace_machine::tick_shard(net::monotonic_time now, std::uint32_t shard) 
             wake(shard); // for the replies that have waited
         }
     } catch (const std::exception& e) {
-        due.tick_due = net::later(now, std::chrono::seconds(1));
-        schedule(shard, due.tick_due);
+        due.found = news::all;
+        schedule(shard, net::later(now, std::chrono::seconds(1)));
         space_.shared.out.log(net::log_level::error, "shard_failed",
                               fmt::format("shard {} of '{}' failed, and is tried again within a second: {}",
                                           shard, options().name, e.what()),

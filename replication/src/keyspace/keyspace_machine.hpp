@@ -101,18 +101,17 @@ private:
         shard_replica shard;
         request_server requests;
         change_signal ticked;
-        /// The time of the shard's timer, which is before `tick_due` if only a paced batch waits for it.
+        /// The time of the shard's timer.
         net::monotonic_time due = net::no_deadline;
-        net::monotonic_time tick_due = net::no_deadline;
         bool is_woken = false;
-        /// False if only changes and batches have woken the shard.
-        bool needs_tick = false;
+        /// The news for the replica. Its copy has news of its own.
+        news found = news::none;
         bool is_throttled = false;
     };
 
     /// Makes the next tick include a shard.
     void wake(std::uint32_t shard);
-    void wake_for_batches(std::uint32_t shard);
+    void wake_copy(std::uint32_t shard);
     /// Sets the shard's timer.
     void schedule(std::uint32_t shard, net::monotonic_time due);
     [[nodiscard]] std::vector<node_id> find_candidates() const;

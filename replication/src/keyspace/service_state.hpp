@@ -135,8 +135,8 @@ struct keyspace_state {
     const std::uint64_t id;
     /// Schedules a tick of a shard at the end of this turn.
     const std::function<void(std::uint32_t)> wake;
-    /// The same if only the shard's objects have changed, which usually needs less than a tick (shard.hpp).
-    const std::function<void(std::uint32_t)> wake_for_batches;
+    /// The same if only the shard's copy has news (shard_copy::take_news).
+    const std::function<void(std::uint32_t)> wake_copy;
     /// The nodes among which the replicas are chosen, ascending: the members, except those known to be leaving.
     std::vector<node_id> candidates = {};
     /// The zone of each candidate; empty if none of them has one.

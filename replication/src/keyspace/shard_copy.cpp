@@ -33,6 +33,7 @@ shard_copy::shard_copy(keyspace_state& space, std::unique_ptr<placed_shard> plac
     protocols_.push_back(&placed_->calls);
     for (protocol* const each : protocols_) {
         each->set_host([this] { work_.set(); });
+        replicator_ = each == &data_.delta() ? each : replicator_;
     }
     data_.life().begin();
 }
@@ -49,25 +50,13 @@ net::task<> shard_copy::run(std::shared_ptr<shard_copy> self) {
 net::task<> shard_copy::serve(net::scope& children, shard_copy* self) {
     const scope_exit at_end([self] { self->data_.close(); });
     self->data_.start(children);
-    children.spawn(self->watch_changes());
     while (!self->is_dropped_) {
         // A tick may have done the work before this task resumed.
-        if (self->work_.is_set()) {
-            self->work_.reset();
-            self->space_.wake(self->number_);
+        if (self->work_.due().is_set()) {
+            self->work_.due().reset();
+            self->space_.wake_copy(self->number_);
         }
-        co_await self->work_.wait();
-    }
-}
-
-net::task<> shard_copy::watch_changes() {
-    net::event& changed = placed_->own_work;
-    while (!is_dropped_) {
-        if (changed.is_set()) {
-            changed.reset();
-            space_.wake_for_batches(number_);
-        }
-        co_await changed.wait();
+        co_await self->work_.due().wait();
     }
 }
 
@@ -151,7 +140,7 @@ void shard_copy::receive(net::monotonic_time now, link_id link, const codec::cha
             return;
         }
         const channel from = found->second;
-        has_other_frames_ = has_other_frames_ || frame.kind() != codec::frame_kind::batch;
+        work_.add(replication::detail::shard::news_of(frame.kind()));
         if (data_.closer().is_refused(from.id)) [[unlikely]] {
             return;
         }
@@ -257,8 +246,7 @@ net::monotonic_time shard_copy::sweep(net::monotonic_time now) {
 
 // --- Ticks.
 
-template <class Produce>
-void shard_copy::send_output(Produce produce) {
+void shard_copy::tick_protocols(net::monotonic_time now, std::span<protocol* const> ticked) {
     protocol_output& out = space_.shared.out;
     protocol_output& produced = space_.shared.shard_out;
     protocol_output& own = space_.shared.protocol_out;
@@ -268,10 +256,15 @@ void shard_copy::send_output(Produce produce) {
             own.clear();
         }
     });
-    placed_->own_work.reset();
     try {
         data_.before_tick();
-        produce(own, produced);
+        for (protocol* const each : ticked) {
+            each->tick(now, own);
+            if (!own.empty()) {
+                collect(own, produced);
+            }
+        }
+        answer_inspectors(produced);
         if (produced.empty()) {
             return;
         }
@@ -299,39 +292,24 @@ void shard_copy::send_output(Produce produce) {
     }
 }
 
-net::monotonic_time shard_copy::tick(net::monotonic_time now) {
-    const net::monotonic_time sweep_due = sweep(now);
-    work_.reset();
-    has_other_frames_ = false;
-    send_output([&](protocol_output& own, protocol_output& produced) {
-        for (protocol* const each : protocols_) {
-            each->tick(now, own);
-            if (!own.empty()) {
-                collect(own, produced);
-            }
-        }
-        answer_inspectors(produced);
-    });
-    // Subscribers are called in a later turn, so that they never see the keyspace in the middle of a tick.
-    data_.notify(true);
-    const net::monotonic_time life_due = data_.advance();
-    net::monotonic_time due =
-        std::min({sweep_due, life_due, data_.objects().pack(now, !data_.census().is_short())});
-    for (const protocol* const each : protocols_) {
-        due = std::min(due, each->next_tick());
+net::monotonic_time shard_copy::tick(net::monotonic_time now, news found) {
+    const bool has_progress = includes(found, news::progress);
+    if (has_progress) {
+        // Some work waits for conditions of the node, such as room on its disk, whose changes wake no idle copy.
+        const net::monotonic_time sweep_due = sweep(now);
+        progress_due_ = std::min(sweep_due, net::later(now, std::chrono::minutes(1)));
+        static_cast<void>(work_.take());
     }
-    // Some work waits for conditions of the node, such as room on its disk, whose changes wake no idle copy.
-    return std::min(due, net::later(now, std::chrono::minutes(1)));
-}
-
-net::monotonic_time shard_copy::exchange_batches() {
-    send_output([this](protocol_output& own, protocol_output& produced) {
-        data_.send_batches(own);
-        if (!own.empty()) {
-            collect(own, produced);
+    tick_protocols(now, has_progress ? std::span(protocols_) : std::span(&replicator_, 1));
+    // Subscribers are called in a later turn, so that they never see the keyspace in the middle of a tick.
+    progress_due_ = std::min(progress_due_, data_.after_tick(found, true));
+    if (has_progress) {
+        for (const protocol* const each : protocols_) {
+            progress_due_ =
+                std::min(progress_due_, each != replicator_ ? each->next_tick() : net::no_deadline);
         }
-    });
-    return data_.after_batches(true);
+    }
+    return std::min(progress_due_, replicator_->next_tick());
 }
 
 void shard_copy::collect(protocol_output& own, protocol_output& produced) {

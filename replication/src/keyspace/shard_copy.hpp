@@ -6,6 +6,7 @@
 // as a new link that loses and reorders nothing. Use a copy only on the loop's thread.
 #pragma once
 
+#include "base/tick_agenda.hpp"
 #include "keyspace/service_state.hpp"
 #include "keyspace/watch_server.hpp"
 #include "shard/placed_shards.hpp"
@@ -53,17 +54,14 @@ public:
 
     [[nodiscard]] const std::map<link_id, channel>& channels() const noexcept { return channels_; }
 
-    /// Appends the shard's output to service_state::out. Returns the latest time for the next call.
-    [[nodiscard]] net::monotonic_time tick(net::monotonic_time now);
-
-    /// False if only changes and batches have arrived since the last tick, and exchange_batches() suffices for them.
-    [[nodiscard]] bool needs_tick() const noexcept {
-        // Open polls are answered in a tick.
-        return has_other_frames_ || work_.is_set() || !watches_.empty() || data_.needs_tick();
+    /// Returns the news since the last call, including that of expired timers.
+    [[nodiscard]] news take_news(net::monotonic_time now) noexcept {
+        return work_.take() | (progress_due_ <= now ? news::progress : news::batches);
     }
 
-    /// Does the part of tick() that cannot wait (shard.hpp). Returns the latest time for a tick.
-    [[nodiscard]] net::monotonic_time exchange_batches();
+    /// Ticks the protocols that the news concerns, and appends their output to service_state::out. Returns the latest time
+    /// for the next call.
+    [[nodiscard]] net::monotonic_time tick(net::monotonic_time now, news found);
 
     // --- Admin clients (inspection.hpp).
 
@@ -109,10 +107,8 @@ private:
     [[nodiscard]] static net::task<> serve(net::scope& children, shard_copy* self);
     /// Lets the companion remove expired data. Returns the latest time for the next call.
     [[nodiscard]] net::monotonic_time sweep(net::monotonic_time now);
-    [[nodiscard]] net::task<> watch_changes();
-    /// Calls `produce(own, produced)` with the arguments for collect(), and passes the output on to the channels.
-    template <class Produce>
-    void send_output(Produce produce);
+    /// Ticks some protocols, and passes their output on to the channels.
+    void tick_protocols(net::monotonic_time now, std::span<protocol* const> ticked);
     /// Moves the output of one protocol to `produced`, behind the rows of members that must precede it.
     void collect(protocol_output& own, protocol_output& produced);
     void answer_inspectors(const protocol_output& produced);
@@ -120,7 +116,7 @@ private:
     keyspace_state& space_;
     const std::uint32_t number_;
     const std::unique_ptr<placed_shard> placed_;
-    net::event& work_ = placed_->work;
+    tick_agenda& work_ = placed_->work;
     member_list& list_ = placed_->list;
     member_exchange& exchange_ = placed_->exchange;
     replication::detail::shard& data_ = placed_->data;
@@ -128,14 +124,16 @@ private:
     std::unique_ptr<shard_companion> companion_;
     /// No sweep begins before this time.
     cleanup_time next_sweep_;
+    /// The latest time for a tick with news::progress.
+    net::monotonic_time progress_due_{};
     /// Begins with `exchange_`.
     std::vector<protocol*> protocols_;
+    /// The replicator, which is among them.
+    protocol* replicator_ = nullptr;
     std::map<link_id, channel> channels_;
     std::map<link_id, inspector> inspectors_;
     std::uint64_t channels_opened_ = 0;
     std::uint64_t delivered_changes_ = 0;
-    /// True if a frame other than a batch has arrived since the last tick.
-    bool has_other_frames_ = false;
     bool is_dropped_ = false;
 };
 

@@ -265,17 +265,23 @@ void shard_replica::receive(net::monotonic_time now, link_id link, const codec::
 
 // --- Ticks.
 
-bool shard_replica::needs_tick() const {
-    return copy_ == nullptr || copy_->needs_tick() || !is_running_ || needs_review_ || is_review_due() ||
-           restored_;
-}
-
 bool shard_replica::is_review_due() const {
     return !counts_here() || is_removal_due_ || quorum_->is_busy() ||
            members_seen_ != copy_->members().changes().count();
 }
 
-net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use, announcements& outgoing) {
+net::monotonic_time shard_replica::tick(net::monotonic_time now, news found, bool is_in_use,
+                                        announcements& outgoing) {
+    // Batches concern the replica only while it loads, hands over or changes its standing.
+    const bool is_steady =
+        copy_ != nullptr && is_running_ && !needs_review_ && !restored_ && !is_review_due();
+    found |= is_steady && now < due_ ? copy_->take_news(now) : news::all;
+    return includes(found, news::progress) ? tick_all(now, is_in_use, outgoing)
+                                           : std::min(due_, copy_->tick(now, found));
+}
+
+net::monotonic_time shard_replica::tick_all(net::monotonic_time now, bool is_in_use,
+                                            announcements& outgoing) {
     if (is_replica_ && is<no_copy>()) {
         create_copy(now);
     }
@@ -296,14 +302,15 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
     if (needs_review_ || (!keeper_.is_whole() && !peers_.empty() && counts_here())) {
         update_keeper();
     }
+    net::monotonic_time copy_due = net::no_deadline;
     net::monotonic_time due = net::no_deadline;
     if (copy_ != nullptr) {
         const bool was_loading = copy_->data().is_loading();
-        due = copy_->tick(now);
+        copy_due = copy_->tick(now, news::all);
         if (restored_ && stage() == copy_stage::loaded) [[unlikely]] {
             forget_restored_batches();
         }
-        due = std::min({due, space_.shared.gives_up_shards ? net::no_deadline : identity_.renewal_due(),
+        due = std::min({space_.shared.gives_up_shards ? net::no_deadline : identity_.renewal_due(),
                         is_removal_due_ ? next_removal_ : net::no_deadline, quorum_->next_tick(now),
                         was_loading && load_deadline_ > now ? load_deadline_ : net::no_deadline});
     }
@@ -317,7 +324,8 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
         announce(outgoing);
     }
     check();
-    return std::exchange(has_new_standing_, false) || has_changed ? now : due;
+    due_ = std::exchange(has_new_standing_, false) || has_changed ? now : due;
+    return std::min(due_, copy_due);
 }
 
 void shard_replica::advance(net::monotonic_time now, bool is_in_use) {

@@ -70,10 +70,8 @@ public:
 
     /// Produces all output that is due, and returns the latest time for the next call. The copy is not dropped while
     /// it `is_in_use`.
-    [[nodiscard]] net::monotonic_time tick(net::monotonic_time now, bool is_in_use, announcements& outgoing);
-
-    /// False if shard_copy::exchange_batches() may take the place of tick() after changes and received frames.
-    [[nodiscard]] bool needs_tick() const;
+    [[nodiscard]] net::monotonic_time tick(net::monotonic_time now, news found, bool is_in_use,
+                                           announcements& outgoing);
 
     // --- Status. replica_report.hpp turns it into the figures for operators.
 
@@ -227,6 +225,9 @@ private:
     void forget_restored_batches();
     /// Makes the copy load again, and open only on evidence.
     void close();
+    /// Advances the replica, and ticks all protocols of its copy.
+    [[nodiscard]] net::monotonic_time tick_all(net::monotonic_time now, bool is_in_use,
+                                               announcements& outgoing);
     void warn_of_absent_holders();
     void update_keeper();
     void advance_filling(net::monotonic_time now);
@@ -300,6 +301,8 @@ private:
     /// Nodes with different member lists can undo each other's removals, so the next one waits until this time.
     net::monotonic_time next_removal_{};
     bool is_removal_due_ = false;
+    /// The time of the replica's own timer, apart from that of its copy.
+    net::monotonic_time due_{};
 };
 
 } // namespace phoenix::replication::detail

@@ -4,6 +4,7 @@
 // Meanwhile, no peer takes its copy as evidence. Use the class only on the loop's thread.
 #pragma once
 
+#include "base/tick_agenda.hpp"
 #include "shard/shard.hpp"
 
 #include <cstdint>
@@ -14,7 +15,7 @@ namespace phoenix::replication::detail {
 class copy_review {
 public:
     /// The references must outlive this object. `has_past` is true if the disk had members or changes.
-    copy_review(shard& ordinary, member_exchange& members, net::event& work, const bool& has_past) noexcept
+    copy_review(shard& ordinary, member_exchange& members, tick_agenda& work, const bool& has_past) noexcept
         : shard_(ordinary), members_(members), list_(members.list()), work_(work), has_past_(has_past) {}
 
     /// True while each tick must call review().
@@ -35,7 +36,7 @@ private:
     shard& shard_;
     member_exchange& members_;
     const member_list& list_;
-    net::event& work_;
+    tick_agenda& work_;
     const bool& has_past_;
     /// The cluster time at which this process first opened, or 0; and the incarnations to which it was linked then.
     std::uint64_t opened_us_ = 0;

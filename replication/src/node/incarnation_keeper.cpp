@@ -20,7 +20,7 @@ std::uint64_t wall_us(net::loop& of) noexcept {
 }
 
 incarnation_keeper::incarnation_keeper(net::loop& loop, shard& ordinary, const member_list& list,
-                                       clock_exchange& clocks, mesh& sessions, net::event& work,
+                                       clock_exchange& clocks, mesh& sessions, tick_agenda& work,
                                        std::function<void(bool)> on_fenced)
     : loop_(loop), shard_(ordinary), list_(list), clocks_(clocks), mesh_(sessions), work_(work),
       on_fenced_(std::move(on_fenced)) {}

@@ -7,6 +7,7 @@
 // identity_watch decides, and this class acts. Use it only on the loop's thread.
 #pragma once
 
+#include "base/tick_agenda.hpp"
 #include "cluster/identity_watch.hpp"
 #include "shard/shard.hpp"
 #include "transport/mesh.hpp"
@@ -23,7 +24,7 @@ class incarnation_keeper {
 public:
     /// The references must outlive this object. `on_fenced` is called whenever the process is fenced, or no longer is.
     incarnation_keeper(net::loop& loop, shard& ordinary, const member_list& list, clock_exchange& clocks,
-                       mesh& sessions, net::event& work, std::function<void(bool)> on_fenced);
+                       mesh& sessions, tick_agenda& work, std::function<void(bool)> on_fenced);
 
     /// Reacts to a peer's claim that this node has had the incarnation `highest`.
     void hear_of(std::uint64_t highest);
@@ -54,7 +55,7 @@ private:
     const member_list& list_;
     clock_exchange& clocks_;
     mesh& mesh_;
-    net::event& work_;
+    tick_agenda& work_;
     const std::function<void(bool)> on_fenced_;
     identity_watch identity_{shard_.delta().options().acks.repeat_interval};
     /// Invariant: a retired process is fenced.

@@ -90,7 +90,7 @@ namespace {
                : std::make_unique<shard_log>(owner, list_.formats(), clocks_, options.cluster,
                                              options.directory, durability_options_of(options))),
       rpc_(std::make_shared<rpc_service>(owner, options.id, options.tuning.delta.frames)),
-      shard_({owner, types_, members_, clocks_, *rpc_.service(), work_, shard_work_, *this, log_.get()},
+      shard_({owner, types_, members_, clocks_, *rpc_.service(), work_, *this, log_.get()},
              first_identity(owner, options), shard_options_of(options)),
       placed_({owner, types_, list_, clocks_, shard_, work_, log_.get(),
                options.tuning.keyspaces.log_bytes_max, std::bind_front(&restoration::may_open, &restore_)},
@@ -165,12 +165,11 @@ void node_impl::add(service& added) {
     for (protocol* const each : added.protocols()) {
         if (each != &added) {
             add(*each);
-        } else if (std::ranges::count(each->kinds(), codec::frame_kind::raft_steps) > 0) {
-            protocols_.add(*each);
-            each->set_host([this] { raft_work_.set(); });
         } else {
             protocols_.add(*each);
-            each->set_host([this] { work_.set(); });
+            // The replicator asks only for rare work, such as the end of a transfer, which concerns all.
+            const news topics = protocol_host::news_of(*each) == news::raft ? news::raft : news::all;
+            each->set_host([this, topics] { work_.set(topics); });
         }
     }
     collectors_.push_back(
@@ -327,9 +326,7 @@ net::task<> node_impl::recover() {
 
 net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     self->tasks_ = &children;
-    children.spawn(self->work_on(&self->work_, &node_impl::tick));
-    children.spawn(self->work_on(&self->shard_work_, &node_impl::exchange_batches));
-    children.spawn(self->work_on(&self->raft_work_, &node_impl::tick_raft));
+    children.spawn(self->run_ticks());
     self->shard_.start(children);
     if (self->log_) {
         children.spawn(self->log_->run());
@@ -421,51 +418,64 @@ net::task<result<>> node_impl::until_durable() {
     co_return co_await log_->until_durable();
 }
 
-net::task<> node_impl::work_on(net::event* cause, void (node_impl::*work)()) {
+net::task<> node_impl::run_ticks() {
     for (bool is_repeated = false;;) {
-        co_await cause->wait();
+        co_await work_.due().wait();
         // Until the loop has read all links, a tick would take peers whose frames still wait for silent.
         while (next_tick_.is_overdue()) [[unlikely]] {
             co_await net::yield();
         }
-        // A tick of all protocols may have done the work since the wake-up, or may be about to do it.
-        if (cause != &work_ && (!cause->is_set() || work_.is_set())) {
-            cause->reset();
-            continue;
-        }
-        cause->reset();
-        (this->*work)();
+        tick();
         // Ticks that keep causing further ones, as the collection of packed objects does, must not share a turn.
-        const bool has_more = work_.is_set() || shard_work_.is_set() || raft_work_.is_set();
-        if (std::exchange(is_repeated, has_more) && is_repeated) {
+        if (std::exchange(is_repeated, work_.due().is_set()) && is_repeated) {
             co_await net::next_turn();
         }
     }
 }
 
 void node_impl::tick() {
-    shard_work_.reset();
-    raft_work_.reset();
-    if (std::exchange(have_targets_changed_, false) || (list_.is_outdated() && !bans_.stays_out())) {
+    const net::monotonic_time now = loop_.now();
+    news found = work_.take();
+    if (tick_due_ <= now) {
+        found |= protocols_.expired_timers(now) | (shard_due_ <= now ? news::progress : news::none);
+    }
+    const bool has_progress = includes(found, news::progress);
+    if (has_progress &&
+        (std::exchange(have_targets_changed_, false) || (list_.is_outdated() && !bans_.stays_out()))) {
         peers_.mark_named_members();
         bans_.enforce();
         peers_.update_routes(bans_.stays_out());
         review_.members_changed();
     }
-    if (log_) {
-        log_->tick();
+    if (includes(found, shard_news)) {
+        if (log_) {
+            log_->tick();
+        }
+        shard_.before_tick();
     }
-    shard_.before_tick();
-    shard_.notify(protocols_.tick(loop_.now(), close_failed_));
-    incarnations_.renew_if_due();
-    const net::monotonic_time life_due = shard_.advance();
-    if (review_.is_due()) [[unlikely]] {
-        review_.review();
+
+    const bool has_sent = protocols_.tick(now, close_failed_, found);
+
+    if (includes(found, shard_news)) {
+        shard_due_ = shard_.after_tick(found, has_sent);
+    } else if (shard_.is_stopping()) [[unlikely]] {
+        shard_.ticked().notify_unconditional(); // for hand_over()
     }
-    const net::monotonic_time packing_due = shard_.objects().pack(loop_.now(), !shard_.census().is_short());
-    shard_due_ = std::min({life_due, incarnations_.renewal_due(), packing_due, admission_.next_tick()});
-    set_tick_timer();
-    check();
+    if (has_progress) {
+        incarnations_.renew_if_due();
+        if (review_.is_due()) [[unlikely]] {
+            review_.review();
+        }
+        node_due_ = std::min(incarnations_.renewal_due(), admission_.next_tick());
+        check();
+    }
+    shard_due_ = std::min(shard_due_, node_due_);
+    // A timer that expires too early costs less than setting it in each tick.
+    if (const net::monotonic_time due = std::min(protocols_.next_tick(found), shard_due_);
+        due < tick_due_ || tick_due_ <= now || has_progress) {
+        tick_due_ = due;
+        next_tick_.set(due);
+    }
 }
 
 void node_impl::check() const noexcept {
@@ -476,36 +486,6 @@ void node_impl::check() const noexcept {
     PHOENIX_ASSERT(!is_non_member_ || source_ != nullptr, "only a Raft-managed list can leave a node out");
 }
 
-void node_impl::exchange_batches() {
-    if (review_.is_due() || restore_.is_pending() || shard_.needs_tick()) {
-        return tick();
-    }
-    if (log_) {
-        log_->tick();
-    }
-    shard_.before_tick();
-    const bool has_sent = protocols_.send_for(codec::frame_kind::batch, loop_.now(), close_failed_,
-                                              [this](protocol_output& out) { shard_.send_batches(out); });
-    shard_due_ = std::min({shard_due_, shard_.after_batches(has_sent), shard_.delta().batch_due()});
-    if (shard_due_ < tick_due_) {
-        tick_due_ = shard_due_;
-        next_tick_.set(tick_due_);
-    }
-}
-
-void node_impl::tick_raft() {
-    protocols_.tick(loop_.now(), close_failed_, codec::frame_kind::raft_steps);
-    set_tick_timer();
-    if (shard_.is_stopping()) [[unlikely]] {
-        shard_.ticked().notify_unconditional(); // for hand_over()
-    }
-}
-
-void node_impl::set_tick_timer() {
-    tick_due_ = std::min(protocols_.next_tick(), shard_due_);
-    next_tick_.set(tick_due_);
-}
-
 close_reason node_impl::close_reason_for(const session& which, const protocol_output::failed_link& failed) {
     if (failed.is_violation) {
         return close_reason::protocol_violation;
@@ -513,17 +493,6 @@ close_reason node_impl::close_reason_for(const session& which, const protocol_ou
     const bool is_about_closing =
         list_.is_outdated() || shard_.closer().is_refused(protocol_host::link_of(which));
     return is_about_closing ? close_reason::outdated : close_reason::too_slow;
-}
-
-net::event& node_impl::work_after(codec::frame_kind received) noexcept {
-    switch (received) {
-    case codec::frame_kind::batch:
-        return shard_work_;
-    case codec::frame_kind::raft_steps:
-        return raft_work_;
-    default:
-        return work_;
-    }
 }
 
 std::string node_impl::loading_obstacle() const {
@@ -568,7 +537,7 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
     if (shard_.take_yield_request()) [[unlikely]] {
         from.yield_after_frame();
     }
-    work_after(frame.kind()).set();
+    work_.set(frame.kind() == codec::frame_kind::raft_steps ? news::raft : shard::news_of(frame.kind()));
     incarnations_.check_reports();
 }
 

@@ -11,6 +11,7 @@
 #include <phoenix/replication/telemetry.hpp>
 
 #include "base/pacing.hpp"
+#include "base/tick_agenda.hpp"
 #include "cluster/failure_detector.hpp"
 #include "cluster/member_source.hpp"
 #include "keyspace/shard_settings.hpp"
@@ -182,20 +183,13 @@ private:
     /// Refuses writes, and waits until the peers and the disk have the data, and the protocols have finished.
     [[nodiscard]] net::task<> hand_over();
     [[nodiscard]] net::task<> run_mesh();
-    /// Calls `work` whenever `cause` is set.
-    [[nodiscard]] net::task<> work_on(net::event* cause, void (node_impl::*work)());
-    /// Serves all protocols.
+    /// Calls tick() whenever there is news, or a timer has expired.
+    [[nodiscard]] net::task<> run_ticks();
     void tick();
-    /// Serves local changes and received batches without the other protocols (shard.hpp).
-    void exchange_batches();
-    void tick_raft();
-    void set_tick_timer();
     [[nodiscard]] close_reason close_reason_for(const session& which,
                                                 const protocol_output::failed_link& failed);
     /// Asserts the invariants that hold after each tick.
     void check() const noexcept;
-    /// Returns the event for the protocols that a frame of this kind concerns.
-    [[nodiscard]] net::event& work_after(codec::frame_kind received) noexcept;
     void trace(const session& from, const codec::received_frame& frame);
     /// Returns the settings for the shards of keyspaces.
     [[nodiscard]] shard_settings shard_settings_of(const node_options& options);
@@ -341,11 +335,7 @@ private:
     /// Null unless the member list is Raft-managed.
     member_source* source_ = nullptr;
     type_registry types_;
-    /// Set when all protocols need a tick. Many of them watch the state of others, so this is the safe choice.
-    net::event work_;
-    /// The most frequent events, which need no tick of all protocols: changes of objects, and work of Raft.
-    net::event shard_work_;
-    net::event raft_work_;
+    tick_agenda work_;
     member_list list_;
     member_exchange members_;
     clock_exchange clocks_;
@@ -381,9 +371,11 @@ private:
     }};
     /// The collectors of this node and of its protocols.
     std::vector<telemetry::registration> collectors_;
-    net::event_timer next_tick_{loop_, work_};
+    net::event_timer next_tick_{loop_, work_.due()};
     /// The time at which the shard needs a tick, apart from its protocols.
     net::monotonic_time shard_due_ = net::no_deadline;
+    /// The same for the parts of the node that are no protocols.
+    net::monotonic_time node_due_ = net::no_deadline;
     /// The time to which `next_tick_` was set last.
     net::monotonic_time tick_due_ = net::no_deadline;
     net::event stop_requested_;

@@ -25,7 +25,7 @@ placed_shard::placed_shard(placed_shards& owner, std::uint64_t incarnation, cons
     : id(options.id), list(member_list::of_shard(owner.node_.members)),
       exchange(list, options.delta.frames, options.delta.acks.nodes_max, [this] { data.members_changed(); }),
       calls(owner.node_.loop, list.self(), options.delta.frames),
-      data({owner.node_.loop, owner.node_.types, exchange, owner.node_.clocks, calls, work, own_work, *this,
+      data({owner.node_.loop, owner.node_.types, exchange, owner.node_.clocks, calls, work, *this,
             owner.node_.log},
            {list.self(), incarnation}, options),
       owner_(owner), name_(options.name) {

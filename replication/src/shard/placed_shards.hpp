@@ -7,6 +7,7 @@
 // links, but writes snapshots, so it does not pin the journal. Use these classes only on the loop's thread.
 #pragma once
 
+#include "base/tick_agenda.hpp"
 #include "cluster/holder_record.hpp"
 #include "shard/shard.hpp"
 
@@ -37,10 +38,7 @@ public:
     void set_host(shard_host* host);
 
     const shard_id id;
-    /// Set when the shard needs a tick.
-    net::event work;
-    /// Set when its objects have changed.
-    net::event own_work;
+    tick_agenda work;
     member_list list;
     member_exchange exchange;
     /// Carries the calls between the copies of this shard. Its run() is not needed.
@@ -79,7 +77,7 @@ public:
         clock_exchange& clocks;
         shard& ordinary;
         /// Causes a tick of the node.
-        net::event& work;
+        tick_agenda& work;
         /// Null if the node has no directory.
         shard_log* log;
         /// See keyspace_tuning::log_bytes_max.

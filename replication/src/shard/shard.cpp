@@ -26,9 +26,9 @@ constexpr net::nanoseconds dial_in_max = std::chrono::seconds(30);
 } // namespace
 
 shard::shard(const context& given, const crdt::replica_id& self, const shard_options& options)
-    : loop_(given.loop), members_(given.members), clocks_(given.clocks), work_(given.work),
-      own_work_(given.own_work), host_(given.host), id_(options.id), name_(options.name),
-      objects_(given.types, self, options.store), delta_(objects_, members_.list(), options.delta),
+    : loop_(given.loop), members_(given.members), clocks_(given.clocks), work_(given.work), host_(given.host),
+      id_(options.id), name_(options.name), objects_(given.types, self, options.store),
+      delta_(objects_, members_.list(), options.delta),
       repair_(loop_, objects_, delta_.acks(), delta_.history(), given.calls, options.repair,
               options.delta.frames, options.repair_key, options.client_bytes_max / 2),
       durable_(objects_.self(), guard(), options.delta.frames), tokens_(loop_, delta_, options.cluster),
@@ -126,7 +126,8 @@ void shard::changed_locally(const stored_object& object) noexcept {
     }
     if (!is_collecting_ || subscribers_.changes().reports_local(object) ||
         objects_.pending_changes() >= delta_.options().batch_changes_max) {
-        own_work_.set();
+        // A closed incarnation must find out that it is outdated before it sends a batch (closings::tick).
+        work_.set(delta_.last_own_batch() == 0 ? news::progress : news::batches);
     }
     if (is_batch_full()) [[unlikely]] {
         batch_filled_.set_urgently();
@@ -161,17 +162,45 @@ void shard::before_tick() {
     }
 }
 
-void shard::notify(bool has_sent) {
+net::monotonic_time shard::after_tick(news found, bool has_sent) {
+    const bool has_progress = includes(found, news::progress);
+    const std::pair revisions(objects_.changes(), delta_.revision());
+    const bool has_changed = std::exchange(ticked_revisions_, revisions) != revisions;
+    if (has_progress) {
+        progress_due_ = net::no_deadline;
+    } else if (has_changed) {
+        announce_changes();
+    }
     is_collecting_ = !disk_ && delta_.is_collecting(loop_.now());
     subscribers_.notify(has_sent);
+    writes_.update();
+    reads_.update();
+    tokens_.update();
+    if (!is_throttled()) {
+        unthrottled_.set();
+    }
+    if (has_progress) {
+        ticked_.notify();
+        check();
+    } else {
+        ticked_.notify_unconditional();
+    }
+    return std::min({progress_due_, life_.notice(), objects_.pack(loop_.now(), !census().is_short())});
 }
 
-net::monotonic_time shard::advance() {
-    const net::monotonic_time due = life_.notice();
-    wake_callers();
-    ticked_.notify();
-    check();
-    return due;
+void shard::announce_changes() {
+    // Collection, expiry and repair would make each write slower, so they see many at once. An ack usually causes their
+    // tick before this time.
+    constexpr net::nanoseconds delay_max = std::chrono::milliseconds(40);
+    const net::monotonic_time now = loop_.now();
+    try {
+        progress_due_ = std::min({progress_due_, now + delay_max, census().serve(now)});
+    } catch (const std::exception&) {
+        progress_due_ = now; // the collector repeats the call, and reports the failure
+    }
+    if (census().is_short() || barriers_.awaits_batches()) [[unlikely]] {
+        work_.set(news::progress);
+    }
 }
 
 void shard::check() const noexcept {
@@ -181,38 +210,6 @@ void shard::check() const noexcept {
     PHOENIX_ASSERT(is_loading() || has_loaded_.is_set(), "no caller waits for a shard that has loaded");
     PHOENIX_ASSERT(is_stopping() || (!custody_.is_stopping() && !is_over_.is_set()),
                    "only a stopping shard hands over");
-}
-
-bool shard::needs_tick() const noexcept {
-    // A closed incarnation must find out that it is outdated before it sends a batch (closings::tick).
-    return life_.phase() != codec::node_phase::open || delta_.needs_tick() || barriers_.awaits_batches() ||
-           gc_.census().is_short() || members_.list().closings().completed().ended.is_closed(self());
-}
-
-void shard::send_batches(protocol_output& out) {
-    delta_.send_batches(loop_.now(), out);
-    census_due_ = census().serve(loop_.now());
-}
-
-net::monotonic_time shard::after_batches(bool has_sent) {
-    // Collection, expiry, repair, the change history and the trimming of the log wait for the next tick. An ack
-    // usually causes one before this time.
-    constexpr net::nanoseconds tick_delay_max = std::chrono::milliseconds(40);
-    notify(has_sent);
-    wake_callers();
-    ticked_.notify_unconditional();
-    const net::monotonic_time now = loop_.now();
-    return std::min(
-        {now + tick_delay_max, census_due_, objects_.pack(now, !census().is_short()), delta_.tick_due()});
-}
-
-void shard::wake_callers() {
-    writes_.update();
-    reads_.update();
-    tokens_.update();
-    if (!is_throttled()) {
-        unthrottled_.set();
-    }
 }
 
 void shard::frame_received(link_id link, const crdt::replica_id& peer, codec::frame_kind kind) {

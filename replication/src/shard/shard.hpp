@@ -1,18 +1,11 @@
 // A shard: one node's replica of a set of objects, with everything that keeps it equal to the other replicas.
 //
-//   shard replica({loop, types, members, clocks, calls, work, own_work, host, log}, self, options);
+//   shard replica({loop, types, members, clocks, calls, work, host, log}, self, options);
 //   for (protocol* each : replica.protocols()) { ... }      // the host connects them to its links
 //   co_await log->recover(has_peers, create_copy);
 //   replica.start(children);
-//   replica.before_tick();                                  // then the host ticks the protocols
-//   replica.notify(has_sent);
-//   replica.advance();
-//
-// Local changes and received batches usually need no tick. Unless needs_tick() is true, the host calls only:
-//
-//   replica.before_tick();
-//   replica.send_batches(out);
-//   due = std::min(due, replica.after_batches(has_sent));   // the time of the next tick
+//   replica.before_tick();                                  // then the host ticks the protocols that the news concerns
+//   due = replica.after_tick(found, has_sent);
 //
 // A shard owns the store, deltas, repair, garbage collection, expiry, persistence, notifications and consistency
 // levels. It is given the members, the cluster's clock and a log. Beyond these, it knows its node only as a
@@ -24,6 +17,7 @@
 #include <phoenix/net/scope.hpp>
 #include <phoenix/replication/status.hpp>
 
+#include "base/tick_agenda.hpp"
 #include "shard/consistency/read_tracker.hpp"
 #include "shard/consistency/token_tracker.hpp"
 #include "shard/consistency/witness_wait.hpp"
@@ -108,9 +102,7 @@ public:
         clock_exchange& clocks;
         /// Has the same links as the shard's protocols.
         rpc_service& calls;
-        /// The shard sets these events when it has work: `work` for a tick, `own_work` if only objects have changed.
-        net::event& work;
-        net::event& own_work;
+        tick_agenda& work;
         shard_host& host;
         /// Null if the node has no directory.
         shard_log* log;
@@ -127,19 +119,17 @@ public:
     /// Spawns the shard's tasks.
     void start(net::scope& children);
     void before_tick();
-    /// Calls the subscribers. `has_sent` is true if the tick has produced frames that they must not delay.
-    void notify(bool has_sent);
-    /// Ends a tick, and wakes the tasks that wait for it. Returns the latest time for the next one.
-    [[nodiscard]] net::monotonic_time advance();
-    /// True if a change or a batch needs a tick, since the shard is in a state in which more depends on them.
-    [[nodiscard]] bool needs_tick() const noexcept;
+    /// Calls the subscribers, and wakes the tasks that wait for the tick. `has_sent` is true if the tick has produced frames
+    /// that the subscribers must not delay. Returns the latest time for a tick with news::progress.
+    [[nodiscard]] net::monotonic_time after_tick(news found, bool has_sent);
 
-    /// Calls replicator::send_batches(), and accounts for the memory of the changes. May throw, like a protocol's tick().
-    void send_batches(protocol_output& out);
+    /// Returns the news that a received frame brings.
+    [[nodiscard]] static news news_of(codec::frame_kind received) noexcept {
+        return received == codec::frame_kind::batch ? news::batches
+               : received == codec::frame_kind::ack ? news::progress
+                                                    : news::all;
+    }
 
-    /// Serves all that waits for a change or a batch, and cannot wait for a tick. For `has_sent`, see notify(). Returns
-    /// the latest time for a tick, which is never far off. Also call send_batches() again by replicator::batch_due().
-    [[nodiscard]] net::monotonic_time after_batches(bool has_sent);
     /// Must be called after each frame that a protocol has accepted.
     void frame_received(link_id link, const crdt::replica_id& peer, codec::frame_kind kind);
 
@@ -347,7 +337,8 @@ private:
     /// Asserts the invariants that hold after each tick.
     void check() const noexcept;
     void freeze() noexcept;
-    void wake_callers();
+    /// Schedules the tick in which the other protocols see the latest changes and batches.
+    void announce_changes();
     /// Returns the reason why only a peer that has loaded can end loading; empty if there is none.
     [[nodiscard]] std::string conflict() const;
 
@@ -390,13 +381,12 @@ private:
 
     void changed_locally(const stored_object& object) noexcept override;
 
-    void changed_remotely(const stored_object& /*object*/) noexcept override { own_work_.set(); }
+    void changed_remotely(const stored_object& /*object*/) noexcept override { work_.set(news::batches); }
 
     net::loop& loop_;
     member_exchange& members_;
     clock_exchange& clocks_;
-    net::event& work_;
-    net::event& own_work_;
+    tick_agenda& work_;
     shard_host& host_;
     const shard_id id_;
     const std::string name_;
@@ -430,8 +420,10 @@ private:
     /// The size of object_store::skipped_types() at the last call of publish_capabilities().
     std::size_t skipped_types_ = 0;
     std::uint64_t lenient_starts_ = 0;
-    /// The result of memory_census::serve() in the last send_batches().
-    net::monotonic_time census_due_ = net::no_deadline;
+    /// The revisions of the objects and of the vector at the last tick.
+    std::pair<std::uint64_t, std::uint64_t> ticked_revisions_;
+    /// The time at which their changes become news::progress.
+    net::monotonic_time progress_due_ = net::no_deadline;
     /// True while the open batch waits for more changes, and its timer will soon cause a tick. These changes need no
     /// tick of their own.
     bool is_collecting_ = false;

@@ -63,7 +63,11 @@ void protocol_host::add(protocol& added) {
                             number));
         }
     }
-    protocols_.push_back({&added, dynamic_cast<builtin_protocol*>(&added)});
+    const news source = news_of(added);
+    const news interests = source == news::raft      ? news::raft
+                           : source == news::batches ? shard_news
+                                                     : news::progress;
+    protocols_.push_back({&added, dynamic_cast<builtin_protocol*>(&added), source, interests});
     hosted& entry = protocols_.back();
     if (entry.builtin != nullptr) {
         builtins_.push_back(entry.builtin);
@@ -77,6 +81,13 @@ void protocol_host::add(protocol& added) {
             added.link_up(loop_.now(), id, peer);
         }
     }
+}
+
+news protocol_host::news_of(const protocol& source) noexcept {
+    if (std::ranges::contains(source.kinds(), codec::frame_kind::batch)) {
+        return news::batches;
+    }
+    return std::ranges::contains(source.kinds(), codec::frame_kind::raft_steps) ? news::raft : news::all;
 }
 
 void protocol_host::update_windows() noexcept {
@@ -180,21 +191,22 @@ void protocol_host::record_failure(net::monotonic_time now, hosted& owner, const
 
 inline bool protocol_host::tick(hosted& owner, net::monotonic_time now, const closer& close) {
     owner.retry = net::no_deadline;
-    return send_for(owner, now, close, [&](protocol_output& out) { owner.self->tick(now, out); });
+    try {
+        owner.self->tick(now, out_);
+    } catch (const std::exception& e) {
+        record_failure(now, owner, e);
+    }
+    return !out_.empty() && send_output(now, owner, close);
 }
 
-bool protocol_host::tick(net::monotonic_time now, const closer& close) {
+bool protocol_host::tick(net::monotonic_time now, const closer& close, news found) {
     bool has_sent = false;
     for (hosted& each : protocols_) {
-        has_sent = tick(each, now, close) || has_sent;
+        if (includes(found, each.interests)) {
+            has_sent = tick(each, now, close) || has_sent;
+        }
     }
     return has_sent;
-}
-
-void protocol_host::tick(net::monotonic_time now, const closer& close, codec::frame_kind of) {
-    if (hosted* const owner = by_kind_[static_cast<std::uint8_t>(of)]) {
-        tick(*owner, now, close);
-    }
 }
 
 bool protocol_host::send_output(net::monotonic_time now, hosted& owner, const closer& close) {
@@ -272,12 +284,23 @@ void protocol_host::log(const protocol_output::log_record& record) {
     loop_.log(record.level, node_component, record.key, record.text, fields);
 }
 
-net::monotonic_time protocol_host::next_tick() const noexcept {
+net::monotonic_time protocol_host::next_tick(news found) noexcept {
     net::monotonic_time next = net::no_deadline;
-    for (const hosted& each : protocols_) {
-        next = std::min(next, each.retry != net::no_deadline ? each.retry : each.self->next_tick());
+    for (hosted& each : protocols_) {
+        if (includes(found, each.interests)) {
+            each.due = each.retry != net::no_deadline ? each.retry : each.self->next_tick();
+        }
+        next = std::min(next, each.due);
     }
     return next;
+}
+
+news protocol_host::expired_timers(net::monotonic_time now) const noexcept {
+    news found = news::none;
+    for (const hosted& each : protocols_) {
+        found |= each.due <= now ? each.source : news::none;
+    }
+    return found;
 }
 
 bool protocol_host::delays_stop() const noexcept {

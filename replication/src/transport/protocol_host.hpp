@@ -4,7 +4,8 @@
 //   protocols.add(delta);
 //   protocols.link_up(now, opened);                 // a session
 //   protocols.receive(now, session, frame);
-//   protocols.tick(now, close);
+//   protocols.tick(now, close, found);
+//   timer.set(protocols.next_tick(found));
 //
 // Use it only on the loop's thread.
 #pragma once
@@ -17,6 +18,7 @@
 #include <phoenix/replication/telemetry.hpp>
 
 #include "base/builtin_protocol.hpp"
+#include "base/tick_agenda.hpp"
 #include "transport/session.hpp"
 
 #include <array>
@@ -51,6 +53,9 @@ public:
     /// is in use already, or would be refused by peers. The protocol gets the links that are up.
     void add(protocol& added);
 
+    /// Returns the news that a protocol's own work and timer make.
+    [[nodiscard]] static news news_of(const protocol& source) noexcept;
+
     /// Applies the protocols' present windows to all links.
     void update_windows() noexcept;
 
@@ -77,21 +82,15 @@ public:
     void receive(net::monotonic_time now, const session& from, const codec::received_frame& frame,
                  bool is_held_back = false);
 
-    /// Calls tick() of all protocols, and sends their output. Returns true if the output contained frames other than
-    /// reports and acknowledgements. An exception of one protocol does not affect the others.
-    bool tick(net::monotonic_time now, const closer& close);
+    /// Calls tick() of the protocols that the news concerns, and sends their output. Returns true if the output contained
+    /// frames other than reports and acknowledgements. An exception of one protocol does not affect the others.
+    bool tick(net::monotonic_time now, const closer& close, news found = news::all);
 
-    /// Like tick(), but only for the protocol that handles this kind of frame, if there is one.
-    void tick(net::monotonic_time now, const closer& close, codec::frame_kind of);
+    /// Returns the earliest timer of all protocols. Reads the timers of those that the last tick's news has concerned.
+    [[nodiscard]] net::monotonic_time next_tick(news found = news::all) noexcept;
 
-    /// Calls `produce(output)` in place of the tick() of the protocol that handles this kind of frame. Precondition:
-    /// there is such a protocol.
-    template <class Produce>
-    bool send_for(codec::frame_kind of, net::monotonic_time now, const closer& close, Produce produce) {
-        return send_for(*by_kind_[static_cast<std::uint8_t>(of)], now, close, produce);
-    }
-
-    [[nodiscard]] net::monotonic_time next_tick() const noexcept;
+    /// Returns the news of the protocols whose timers have expired.
+    [[nodiscard]] news expired_timers(net::monotonic_time now) const noexcept;
 
     /// True if delays_stop() is true for any protocol.
     [[nodiscard]] bool delays_stop() const noexcept;
@@ -137,6 +136,12 @@ private:
         protocol* self;
         /// The same object; null unless it is a builtin_protocol.
         builtin_protocol* builtin;
+        /// See news_of().
+        news source;
+        /// The topics for which the protocol is ticked.
+        news interests;
+        /// The time of its timer at the last next_tick().
+        net::monotonic_time due = net::no_deadline;
         /// The time to call tick() again after an exception; `no_deadline` if there was no exception.
         net::monotonic_time retry = net::no_deadline;
         traffic sent = {};
@@ -161,16 +166,6 @@ private:
         /// True while `written_` contains this link.
         bool is_written = false;
     };
-
-    template <class Produce>
-    bool send_for(hosted& owner, net::monotonic_time now, const closer& close, Produce produce) {
-        try {
-            produce(out_);
-        } catch (const std::exception& e) {
-            record_failure(now, owner, e);
-        }
-        return !out_.empty() && send_output(now, owner, close);
-    }
 
     bool tick(hosted& owner, net::monotonic_time now, const closer& close);
     /// Logs an exception of `owner`, and schedules a retry.

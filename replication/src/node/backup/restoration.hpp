@@ -21,6 +21,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/options.hpp>
 
+#include "base/tick_agenda.hpp"
 #include "node/backup/backup_catalog.hpp"
 #include "node/backup/backup_file.hpp"
 #include "raft/group/raft_service.hpp"
@@ -49,7 +50,7 @@ public:
         /// Null if the node has no directory.
         shard_log* log;
         /// Causes a tick of the node.
-        net::event& work;
+        tick_agenda& work;
     };
 
     restoration(const context& node, const node_options& options);

@@ -10,13 +10,13 @@
 // Use it only on the loop's thread.
 #pragma once
 
-#include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/consistency.hpp>
 
 #include "base/batch_vector.hpp"
+#include "base/tick_agenda.hpp"
 #include "shard/consistency/quorum.hpp"
 #include "shard/replicator/replicator.hpp"
 
@@ -38,7 +38,7 @@ public:
     };
 
     /// The arguments must outlive the tracker. Setting `work` must cause a tick of the protocols.
-    read_tracker(net::loop& owner, replicator& sync, const quorum& members, net::event& work) noexcept
+    read_tracker(net::loop& owner, replicator& sync, const quorum& members, tick_agenda& work) noexcept
         : loop_(owner), delta_(sync), members_(members), work_(work) {}
 
     [[nodiscard]] net::task<result<acknowledgements>> read_barrier(consistency_level wanted,
@@ -60,7 +60,7 @@ private:
     net::loop& loop_;
     replicator& delta_;
     const quorum& members_;
-    net::event& work_;
+    tick_agenda& work_;
     change_signal ticked_;
     wait_totals waits_;
 };

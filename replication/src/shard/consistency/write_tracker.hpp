@@ -11,6 +11,7 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/consistency.hpp>
 
+#include "base/tick_agenda.hpp"
 #include "shard/consistency/quorum.hpp"
 #include "shard/persistence/durable_vectors.hpp"
 #include "shard/replicator/replicator.hpp"
@@ -25,7 +26,7 @@ class write_tracker {
 public:
     /// The arguments must outlive the tracker.
     write_tracker(net::loop& owner, replicator& sync, durable_vectors& on_disk, const quorum& members,
-                  net::event& work) noexcept
+                  tick_agenda& work) noexcept
         : loop_(owner), delta_(sync), on_disk_(on_disk), members_(members), work_(work) {}
 
     /// Puts all local writes into batches, requests immediate reports, and returns a mark for these writes. Must also
@@ -82,7 +83,7 @@ private:
     replicator& delta_;
     durable_vectors& on_disk_;
     const quorum& members_;
-    net::event& work_;
+    tick_agenda& work_;
     /// The last batch of each incarnation of this process.
     batch_vector written_;
     /// Receives the result of the next mark(); null if nobody waits for that.

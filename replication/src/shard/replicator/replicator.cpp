@@ -190,7 +190,6 @@ void replicator::offer_to_subscribers(const crdt::replica_id& origin) {
 
 void replicator::tick(net::monotonic_time now, protocol_output& out) {
     next_tick_ = net::no_deadline;
-    origins_ticked_ = joined().size();
     // The rare cases come first, since they may add changes to the open batch.
     wake_at(rejoin_.serve(now));
     close_batch_if_due(now);
@@ -199,28 +198,16 @@ void replicator::tick(net::monotonic_time now, protocol_output& out) {
     wake_at(incoming_.serve(now));
     wake_at(sources_.serve(now, incoming_.is_active()));
     wake_links(now);
-    serve_links(now);
-
-    note_changes(now);
-    trim_log(now);
-    serve_large_values(now);
-    out.clear();
-    hand_over_output(out);
-}
-
-void replicator::send_batches(net::monotonic_time now, protocol_output& out) {
-    close_batch_if_due(now);
-    wake_links(now);
     if (!acks_.agenda().awake().empty()) {
         serve_links(now);
     }
+    note_changes(now);
+    trim_log(now);
     serve_large_values(now);
-    if (!out_.empty()) {
-        hand_over_output(out);
+    if (out_.empty()) {
+        return;
     }
-}
-
-void replicator::hand_over_output(protocol_output& out) {
+    out.clear();
     for (const protocol_output::outgoing& each : out_.frames) {
         counters_.bytes_sent += each.frame.bytes().size();
     }
@@ -233,7 +220,7 @@ void replicator::close_batch_if_due(net::monotonic_time now) {
     if (has_uncounted_lag()) {
         own_.close(now);
     }
-    batch_due_ = own_.close_if_due(now, own_.is_open() ? own_in_flight() : in_flight::nothing);
+    wake_at(own_.close_if_due(now, own_.is_open() ? own_in_flight() : in_flight::nothing));
 }
 
 void replicator::wake_links(net::monotonic_time now) {
@@ -274,14 +261,6 @@ void replicator::serve_links(net::monotonic_time now) {
             must_stop = own_.is_open();
         }
     }
-}
-
-net::monotonic_time replicator::next_tick() const noexcept {
-    return std::min(tick_due(), batch_due_);
-}
-
-net::monotonic_time replicator::tick_due() const noexcept {
-    return std::min(next_tick_, acks_.next_due());
 }
 
 void replicator::note_changes(net::monotonic_time now) {

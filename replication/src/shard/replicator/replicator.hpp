@@ -95,34 +95,17 @@ public:
     /// batch with these changes arrives in time, this node sends them in a batch of its own.
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
 
-    /// This or send_batches() must be called after changes in the store. An error while serving one peer fails only that
-    /// peer's link.
+    /// Must be called after changes in the store. An error while serving one peer fails only that peer's link.
     void tick(net::monotonic_time now, protocol_output& out) override;
 
-    /// The earlier of tick_due() and batch_due().
-    [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
-    /// The time of the next work that needs tick().
-    [[nodiscard]] net::monotonic_time tick_due() const noexcept;
-
-    /// The time at which the open batch must be closed, for which send_batches() suffices.
-    [[nodiscard]] net::monotonic_time batch_due() const noexcept { return batch_due_; }
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept override {
+        return std::min(next_tick_, acks_.next_due());
+    }
 
     [[nodiscard]] std::uint64_t bulk_window() const noexcept override { return options().bulk_window(); }
 
     /// One page of an ack, at 24 bytes for each entry.
     [[nodiscard]] std::uint64_t control_window() const noexcept override { return 24 * page_entries; }
-
-    // --- The part of a tick that cannot wait after a change or a batch.
-
-    /// Closes the open batch if it is due, and sends the new batches to the peers that take them from this node. A tick
-    /// must follow eventually. Precondition: `out` is empty, and needs_tick() is false.
-    void send_batches(net::monotonic_time now, protocol_output& out);
-
-    /// True if a rare case (rejoiner.hpp) or an incoming transfer must be served before batches and acks are sent.
-    [[nodiscard]] bool needs_tick() const noexcept {
-        return incoming_.is_active() || !rejoin_.uncovered().is_empty() || context_.marks.has_kept() ||
-               joined().size() != origins_ticked_;
-    }
 
     /// See incoming_transfer::run().
     [[nodiscard]] net::task<> receive_transfers() { return incoming_.run(); }
@@ -240,6 +223,9 @@ public:
     /// The batches that this node has joined, its own included.
     [[nodiscard]] const batch_vector& joined() const noexcept { return joined_.vector.entries(); }
 
+    /// Grows with each change of joined().
+    [[nodiscard]] std::uint64_t revision() const noexcept { return joined_.vector.revision(); }
+
     /// See rejoiner for these two.
     [[nodiscard]] batch_vector covered() const { return rejoin_.covered(); }
 
@@ -309,7 +295,6 @@ private:
     [[nodiscard]] std::uint64_t last_unneeded(const crdt::replica_id& origin) const noexcept;
     /// Does a step of the background work for large values.
     void serve_large_values(net::monotonic_time now);
-    void hand_over_output(protocol_output& out);
 
     [[nodiscard]] bool is_sending_transfer() const noexcept;
     [[nodiscard]] bool is_under_way(const batch_vector& batches) const override;
@@ -342,14 +327,11 @@ private:
     std::vector<peer_link*> watched_;
     /// The revision of the joined vector at the last wake_links().
     std::uint64_t offered_ = 0;
-    /// The number of origins when the last tick began.
-    std::size_t origins_ticked_ = 0;
     /// The number of links whose lag is above the limit.
     std::size_t lagging_ = 0;
     net::monotonic_time next_trim_{};
     net::monotonic_time next_note_{};
     net::monotonic_time next_tick_ = net::no_deadline;
-    net::monotonic_time batch_due_ = net::no_deadline;
     net::monotonic_time spares_kept_until_{};
 };
 
