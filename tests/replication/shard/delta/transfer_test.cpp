@@ -1,5 +1,6 @@
 // A state transfer between two nodes, without a `replicator`. The last tests are about `uncovered_objects`, which
 // tracks objects whose changes reached a node without their batches.
+#include "../../task_runner.hpp"
 #include "part_lab.hpp"
 #include "shard/rejoin/uncovered_objects.hpp"
 #include "shard/transfer/incoming_transfer.hpp"
@@ -31,6 +32,9 @@ struct transfer_lab {
         for (const protocol_output::outgoing& each : std::exchange(source.out.frames, {})) {
             incoming.receive(target.now, from, each.frame);
         }
+        if (incoming.is_active()) {
+            serve_incoming(target.now);
+        }
     }
 
     /// Delivers all frames that node 2 has sent. Returns how many there were.
@@ -53,8 +57,19 @@ struct transfer_lab {
     void begin() {
         outgoing.announce(source.now);
         to_target();
-        incoming.serve(target.now);
+        serve_incoming(target.now);
         to_source();
+    }
+
+    /// Lets the coroutine of the receiver take its steps. Returns the time of its next tick.
+    net::monotonic_time serve_incoming(net::monotonic_time now) {
+        if (!std::exchange(is_spawned, true)) {
+            tasks.spawn(incoming.run());
+            tasks.run_for();
+        }
+        incoming.serve(now);
+        tasks.run_for();
+        return incoming.serve(now);
     }
 
     part_lab source;
@@ -64,7 +79,9 @@ struct transfer_lab {
     batch_sender sender{source.context, to, 1'000'000};
     transfer_progress interrupted;
     outgoing_transfer outgoing{source.context, sender, to, interrupted};
-    incoming_transfer incoming{target.context, target.rejoin};
+    incoming_transfer incoming{target.context, target.rejoin, [] {}};
+    task_runner tasks;
+    bool is_spawned = false;
 };
 
 } // namespace
@@ -97,10 +114,10 @@ BOOST_AUTO_TEST_CASE(a_full_sync_needs_an_open_peer_and_ends_if_it_stalls) {
         nodes.from.phase = phase;
         nodes.incoming.request_full_sync(
             1, [&](const result<transfer_status>& result) { errors.push_back(result.error); });
-        nodes.incoming.serve(nodes.target.now);
+        nodes.serve_incoming(nodes.target.now);
     }
     BOOST_TEST(nodes.target.take(frame_kind::transfer_request).size() == 1U);
-    nodes.incoming.serve(nodes.target.now + nodes.target.options.stall_max);
+    nodes.serve_incoming(nodes.target.now + nodes.target.options.stall_max);
     BOOST_TEST((errors == std::vector<std::error_code>{errc::not_ready, errc::interrupted}));
 }
 
@@ -202,12 +219,12 @@ BOOST_AUTO_TEST_CASE(a_transfer_is_requested_from_one_peer_at_a_time) {
     const codec::behind announced{{{{1, 1}, 3}}};
     nodes.incoming.receive(nodes.target.now, nodes.from, codec::encode(announced));
     nodes.incoming.receive(nodes.target.now, other, codec::encode(announced));
-    nodes.incoming.serve(nodes.target.now);
+    nodes.serve_incoming(nodes.target.now);
     BOOST_TEST(nodes.target.take(frame_kind::transfer_request).size() == 1U);
-    nodes.incoming.serve(nodes.target.now);
+    nodes.serve_incoming(nodes.target.now);
     BOOST_TEST(nodes.target.out.frames.empty());
     nodes.incoming.link_down(nodes.target.now, nodes.from);
-    nodes.incoming.serve(nodes.target.now);
+    nodes.serve_incoming(nodes.target.now);
     BOOST_TEST_REQUIRE(nodes.target.out.frames.size() == 1U);
     BOOST_TEST((nodes.target.out.frames[0].link == other.id));
 }
@@ -223,9 +240,9 @@ BOOST_AUTO_TEST_CASE(a_node_that_has_all_announced_batches_requests_nothing) {
 BOOST_AUTO_TEST_CASE(a_stalled_transfer_is_cancelled) {
     transfer_lab nodes;
     nodes.begin();
-    const net::monotonic_time due = nodes.incoming.serve(nodes.target.now);
+    const net::monotonic_time due = nodes.serve_incoming(nodes.target.now);
     BOOST_TEST((due == nodes.target.now + nodes.target.options.stall_max));
-    nodes.incoming.serve(due);
+    nodes.serve_incoming(due);
     BOOST_TEST(!nodes.incoming.is_active());
     BOOST_TEST(nodes.to_source() == 1U);
     BOOST_TEST(!nodes.outgoing.is_active());
