@@ -18,7 +18,8 @@ phoenix_optimize(phoenix_node Os
   cluster/departure_rules cluster/format_catalog cluster/holder_record cluster/identity_watch cluster/list_exchange
   cluster/list_rules cluster/member_exchange cluster/member_list cluster/peer_feed node/backup node/ban_keeper
   node/cluster_lag node/copy_review node/departure_check node/directory_stamp node/health node/health_exchange
-  node/health_rules node/health_text node/incarnation_keeper node/link_admission node/list_keeper node/member_service
+  node/health_rules node/health_text node/incarnation_keeper node/cluster_identity cluster/founding_rules node/list_file
+  node/link_admission node/list_keeper node/member_service
   node/memory_shares node/node_admin node/node_metrics node/peer_directory node/rights_exchange node/service_host
   node/status_rows node/testing node/unstable node/upgrade_coordinator raft/group/bootstrap raft/group/cluster_view
   raft/group/group_history raft/group/group_metrics raft/group/member_changes raft/group/member_plan

@@ -51,7 +51,7 @@ def generated(name):
 def members(definition):
     """Returns the fields that have a member. A pool has none: its parts are the members of rows."""
     pools = SCHEMAS.pools(definition) if definition.category == "table" else {}
-    return [each for each in definition.fields if each.name not in pools]
+    return [each for each in definition.fields if each.name not in pools and "unused" not in each.attributes]
 
 
 def pool_of(field, table):
@@ -219,6 +219,8 @@ def measure(value, field, table, depth=1):
 
 def write_element(value, field, table, depth):
     """Returns the wire form of a single value, or of one element of a list."""
+    if "unused" in field.attributes:
+        return "0"
     if pool := pool_of(field, table):
         return write_list(value, pool, table, depth)
     if struct := SCHEMAS.type_of(field, "struct"):
@@ -238,7 +240,7 @@ def write_list(value, field, table, depth=1):
 
 
 def define_encode(table):
-    name, lists = table.snake_name, [each for each in table.fields if each.is_list]
+    name, lists = table.snake_name, [each for each in table.fields if each.is_list and "unused" not in each.attributes]
     lines = ["check_fields(message, bounds);"]
     lines += [f"column_writer<{NUMBERS.get(each.type) or 'wire::' + each.type}> {each.name}_column;" for each in lists]
     lines += [line for each in members(table) for line in measure("message." + member_name(each), each, table)]
@@ -255,7 +257,9 @@ def define_encode(table):
     arguments = []
     for each in table.fields:
         value = "message." + member_name(each)
-        if each.is_list:
+        if "unused" in each.attributes:
+            arguments.append("0")
+        elif each.is_list:
             lines += [write_list(value, each, table) + ";"] * (each in members(table))
             arguments.append(f"{each.name}_column.offset()")
         elif each.type == "string":
@@ -288,7 +292,7 @@ def read_element(value, field, table, depth):
     if pool := pool_of(field, table):
         return read_list(f"{pool.name}_column.take({value})", pool, table, depth)
     if struct := SCHEMAS.type_of(field, "struct"):
-        arguments = ", ".join(read_element(f"{value}.{each.name}()", each, table, depth) for each in struct.fields)
+        arguments = ", ".join(read_element(f"{value}.{each.name}()", each, table, depth) for each in members(struct))
         return f"{'std::pair' if 'pair' in struct.attributes else 'codec::' + struct.snake_name}{{{arguments}}}"
     if enum := SCHEMAS.type_of(field, "enum"):
         return f"static_cast<codec::{enum.snake_name}>({value})"

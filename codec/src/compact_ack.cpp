@@ -63,10 +63,10 @@ private:
 // --- Writing.
 
 frame ack_compactor::compact(const ack& message, const limits& bounds) {
-    const detail::ack_fields fields{message.latest.wall_us, message.latest.logical, message.joined_us,
-                                    message.stable_us,      message.asks,           message.answers,
-                                    message.links,          message.empty_hops,     message.rival,
-                                    message.rival_us};
+    const detail::ack_fields fields{
+        message.latest.wall_us, message.latest.logical, message.joined_us, message.stable_us,
+        message.asks,           message.answers,        message.links,     message.is_empty ? 1U : 0U,
+        message.rival,          message.rival_us};
     std::uint64_t head = static_cast<std::uint64_t>(message.phase) |
                          (message.has_more ? head_bits::has_more : 0) |
                          (message.wants_times ? head_bits::wants_times : 0);
@@ -153,7 +153,7 @@ ack ack_expander::expand(std::span<const std::byte> payload, const limits& bound
                 .answers = fields[5],
                 .has_more = (head & head_bits::has_more) != 0,
                 .links = fields[6],
-                .empty_hops = narrow("compact_ack.empty_hops", fields[7]),
+                .is_empty = fields[7] != 0,
                 .wants_times = (head & head_bits::wants_times) != 0,
                 .rival = fields[8],
                 .rival_us = fields[9]};

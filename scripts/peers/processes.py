@@ -225,7 +225,7 @@ class Cluster:
         for port in dials:
             command += ["--peer", f"{HOST}:{port}"]
         command += ["--driver", driver, "--cluster", cluster or self.name, "--secret-file",
-                    secret_file or self.secret_file, "--log", level, *options]
+                    secret_file or self.secret_file, "--log", level, "--bootstrap-delay", 100, *options]
         made = Process(f"peer {number}", command, resp, self.folder / f"peer-{number}.log")
         made.number, made.listen = number, listen
         self.peers.append(made)

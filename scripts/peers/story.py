@@ -9,8 +9,7 @@ from peers.processes import HOST, Cluster, Failed, free_ports, is_free, within
 
 # For each node: the ports of --listen, --serve and --metrics.
 PORTS = [(7901, 7001, 9121), (7902, 7002, 9122), (7903, 7003, 9123)]
-# The Raft-managed member list would tell the nodes each other's addresses, and they would bypass the relays. Periodic
-# comparisons are off, so that the damage lasts until the story has shown it.
+# Periodic comparisons are off, so that the damage lasts until the story has shown it.
 OPTIONS = ("--member=1", "--member=2", "--member=3", "--repair-interval=0", "--timeout=1000", "--election-timeout=500")
 # These have the same length and the same CRC-32C, so one can replace the other unnoticed by any checksum of a file.
 RIGHT_ADDRESS, WRONG_ADDRESS = "10.45.78.132:2338", "10.87.46.208:5723"

@@ -24,6 +24,7 @@ namespace phoenix::bench {
     options.cluster = "bench";
     options.secret = "the secret of a benchmark on loopback";
     options.listen = net::endpoint::loopback_v4(0);
+    options.bootstrap_delay = {};
     if (peer_port != 0) {
         options.peers.push_back("127.0.0.1:" + std::to_string(peer_port));
     }

@@ -85,6 +85,7 @@ void run_node(char** argv) {
         .secret = "a real cluster reads this from a file",
         .listen = std::string("127.0.0.1:") + argv[2],
         .peers = {std::string("127.0.0.1:") + argv[3]},
+        .members = {1, 2},
     };
     net::loop loop;
     replication::node node(loop, options);

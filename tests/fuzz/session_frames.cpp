@@ -226,7 +226,7 @@ struct node {
     }
 
     object_store objects;
-    member_list members{objects.self().node, {}};
+    member_list members{objects.self().node};
     testing::driven_replicator driven;
     replicator& machine = *driven;
 };

@@ -28,7 +28,7 @@ OLD_NAMES = (
     (re.compile(r"`forg[e]tting`|\bforg[e]tting_(?:share|used)\b|phoenix_forg[e]tting"), "'gc'"),
     (re.compile(r"/vis[i]tor\b|`vis[i]tor`"), "'admin'"),
     (re.compile(r"(?<!NOT )\bF[O]UND\b|phoenix\.(?:raft|members)[ |]f[o]und\b"), "'bootstrap'"),
-    (re.compile(r"agr[e]ed-members|\bagr[e]ed (?:member )?list"), "'raft-members' or 'Raft-managed'"),
+    (re.compile(r"agr[e]ed-members|\bagr[e]ed (?:member )?list"), "'member list'"),
 )
 
 SLASHES = (".hpp", ".cpp", ".h", ".c", ".fbs", ".js", ".mjs", ".css", ".cpp.in", ".hpp.in")

@@ -205,7 +205,9 @@ private:
     /// have all shards, so the operator accepts a loss. The ledger shows that there is none.
     net::task<> remove_others(replication::node* node) {
         const replication::write_mark unreachable{node->self(), ~std::uint64_t{0}};
-        const auto members = node->admin().acknowledged(unreachable, replication::consistency_level::all);
+        // This level counts all known nodes, and not only the members.
+        const auto members =
+            node->admin().acknowledged(unreachable, replication::consistency_level::nodes(2));
         for (const node_id id : members.value.missing) {
             if (!ledger_.sound.contains(id) && is_agreed_) {
                 const auto outcome =
@@ -299,7 +301,10 @@ private:
         const node_id id = node_id(random_.between(1, cluster_.size()));
         const std::uint64_t choice = random_.below(6);
         if (choice < 2) {
-            cut_off_ = choice == 0 ? id : node_id();
+            // The buggy node could hide a newcomer that nobody else has met, which would then miss a closing.
+            const bool is_hidden = id == nodes && (cluster_.size() < nodes || !cluster_[id].is_running() ||
+                                                   !cluster_[id]->admin().members()->status().is_member);
+            cut_off_ = choice == 0 && !is_hidden ? id : node_id();
         } else if (choice == 2 && buggy_ <= cluster_.size()) {
             cluster_.restart_later(cluster_[buggy_], 400ms);
         } else if (choice == 3 && id != buggy_ && buggy_ <= cluster_.size() &&

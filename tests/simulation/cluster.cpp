@@ -141,6 +141,10 @@ replication::node_options cluster_shape::options_of(node_id id,
     for (const std::size_t other : dialled) {
         options.peers.push_back(test_cluster::address_of(other + 1));
     }
+    // Otherwise, neighbours that crash together while they are cut off would found a second cluster.
+    for (node_id member = 1; !is_orderly && id <= nodes && member <= nodes; ++member) {
+        options.members.push_back(member);
+    }
     replication::testing::set_options(options, session);
     replication::testing::set_options(options, delta);
     replication::testing::set_options(options, repair);

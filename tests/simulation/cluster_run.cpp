@@ -94,6 +94,7 @@ net::sim::outcome run_cluster(const net::sim::run_options& options, const net::s
         shape.session.splices_max = routes == 1 ? shape.session.splices_max : 0;
         shape.adjust = [adjust = std::move(shape.adjust)](replication::node_options& each) {
             each.address = "";
+            each.life.starts_leniently = true; // a founding needs links between all nodes
             if (adjust) {
                 adjust(each);
             }

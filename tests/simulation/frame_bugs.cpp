@@ -69,7 +69,9 @@ struct frame_lie {
     }
 
     /// True if a new node would adopt a wrong id of its cluster.
-    [[nodiscard]] bool forges_origin() const { return field == "hello.foundings.id"; }
+    [[nodiscard]] bool forges_origin() const {
+        return field == "hello.list_id" || field.starts_with("welcome.list");
+    }
 
     /// True for a false vote, acknowledgement or commit, and for a valid entry or request that nobody has made.
     [[nodiscard]] bool misleads_raft() const {

@@ -5,6 +5,11 @@
 #include "base/builtin_protocol.hpp"
 #include "cluster/membership.hpp"
 
+#include <algorithm>
+#include <iterator>
+#include <ranges>
+#include <vector>
+
 namespace phoenix::simulation {
 
 void members_judge::observer::attach(const replication::node_context& node) {
@@ -12,25 +17,10 @@ void members_judge::observer::attach(const replication::node_context& node) {
     others_ = &node.internals.members;
 }
 
-void members_judge::observer::link_up(net::monotonic_time /*now*/, replication::link_id link,
-                                      const replication::link_peer& peer) {
-    links_[link] = peer.replica.node;
-}
-
-void members_judge::observer::link_down(net::monotonic_time /*now*/, replication::link_id link) noexcept {
-    links_.erase(link);
-}
-
 void members_judge::observer::tick(net::monotonic_time /*now*/, replication::protocol_output& /*out*/) {
     if (const std::uint64_t list = others_->members().number(); list != list_) {
         judge_.record_list(id_, service_.status());
         list_ = list;
-    }
-    for (const auto& [link, peer] : links_) {
-        if (list_ != 0 && !judge_.lists_[list_].contains(node_id(peer))) {
-            judge_.blame("node " + std::to_string(id_) + " feeds node " + std::to_string(peer) +
-                         ", which is not in its list");
-        }
     }
 }
 
@@ -42,6 +32,14 @@ void members_judge::record_list(node_id node, const replication::members_status&
     if (lists_.try_emplace(status.number, addresses).first->second != addresses) {
         blame("node " + std::to_string(node) + " has another list with the number " +
               std::to_string(status.number));
+    }
+    if (const auto earlier = lists_.find(status.number - 1); earlier != lists_.end() && earlier->first != 0) {
+        std::vector<node_id> changed;
+        std::ranges::set_symmetric_difference(std::views::keys(earlier->second), std::views::keys(addresses),
+                                              std::back_inserter(changed));
+        if (changed.size() > 1) {
+            blame("list " + std::to_string(status.number) + " changes more than one member");
+        }
     }
 }
 

@@ -1,7 +1,7 @@
-// Checks the contracts of a Raft-managed member list while a simulated cluster runs.
+// Checks the contracts of the member list while a simulated cluster runs.
 //
 // 1. A number never stands for two different lists.
-// 2. A node exchanges data only with the members of its list.
+// 2. Two successive lists differ in at most one member.
 #pragma once
 
 #include <phoenix/replication/admin.hpp>
@@ -31,9 +31,11 @@ public:
         void receive(net::monotonic_time, replication::link_id, const codec::received_frame&) override {}
 
         void attach(const replication::node_context& node) override;
-        void link_up(net::monotonic_time now, replication::link_id link,
-                     const replication::link_peer& peer) override;
-        void link_down(net::monotonic_time now, replication::link_id link) noexcept override;
+
+        void link_up(net::monotonic_time, replication::link_id, const replication::link_peer&) override {}
+
+        void link_down(net::monotonic_time, replication::link_id) noexcept override {}
+
         void tick(net::monotonic_time now, replication::protocol_output& out) override;
 
         members_judge& judge_;
@@ -42,7 +44,6 @@ public:
         node_id id_ = 0;
         /// The number of the node's list at the end of its last tick.
         std::uint64_t list_ = 0;
-        std::map<replication::link_id, std::uint64_t> links_;
     };
 
     /// The first violation; empty if there was none.

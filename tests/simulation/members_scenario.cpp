@@ -1,4 +1,4 @@
-// Nodes join a Raft-managed member list, leave, are removed, return empty and change their addresses. Meanwhile, clients
+// Nodes join the member list, leave, are removed, return empty and change their addresses. Meanwhile, clients
 // create and delete keys, and networks, disks, processes and clocks fail. members_judge.hpp checks the contracts of the
 // list all the time. In the end, all nodes must have the same list and the same content, no write may be lost unless
 // all its holders were, no deleted data may have returned, and all deletions must be forgotten.

@@ -44,10 +44,12 @@ int main(int count, char** arguments) {
           "data",
           &run_removals},
          {"members",
-          "3 to 9 nodes join a Raft-managed list, leave, are removed and move: no write is lost or "
-          "comes "
-          "back",
+          "3 to 9 nodes join the member list, leave, are removed and move: no write is lost or comes back",
           &run_members},
+         {"clusters",
+          "clusters are founded, change, split and lose their disks beside a twin: majorities overlap, and "
+          "no data crosses",
+          &run_clusters},
          {"sessions",
           "clients move between nodes with their tokens, and some wait for a majority: none goes back in "
           "time",

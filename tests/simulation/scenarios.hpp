@@ -22,6 +22,7 @@ namespace phoenix::simulation {
 [[nodiscard]] net::sim::outcome run_removals(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_sessions(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_members(const net::sim::run_options& options);
+[[nodiscard]] net::sim::outcome run_clusters(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_raft(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_kv(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_causal(const net::sim::run_options& options);

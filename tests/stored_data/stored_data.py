@@ -130,6 +130,12 @@ def observe(program, recording, plan):
         def start(*flags):
             return [cluster.start_node(number, kind, count, *flags) for number in range(1, count + 1)]
 
+        if plan["ending"] == "killed" and kind != "raft":
+            # The upgrade is killed as soon as the first node has saved the id of the cluster.
+            nodes = start(*UNPACKED)
+            within(PATIENCE_SECONDS, (cluster.folder / "data1" / "members").exists, "the founding")
+            for node in nodes:
+                node.kill()
         nodes = start(*UNPACKED)
         until_settled(nodes)
         yield "together", nodes, everything

@@ -44,7 +44,7 @@ std::string list_status(node& node, const services& state) {
     }
     std::string listing;
     add_line(listing, "members", members);
-    if (node.admin().options().raft_members) {
+    if (node.admin().options().bootstrap_expect != 0) {
         const members_status list = node.admin().members()->status();
         add_line(listing, "members who vote", list.voters.size());
         for (const members_status::member& each : list.members) {

@@ -16,7 +16,7 @@ def list_of(peer):
 
 
 def start_cluster(cluster):
-    """Starts three voters with a Raft-managed member list, and stores the keys `a` and `raft:a` on their disks."""
+    """Starts three voters, and stores the keys `a` and `raft:a` on their disks."""
     ports = free_ports(3)
     for number, port in enumerate(ports, 1):
         data = cluster.folder / f"data{number}"

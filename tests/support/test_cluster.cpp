@@ -150,6 +150,7 @@ node_options test_cluster::options(node_id id, std::vector<std::string> peers) {
     node_options made{.id = id, .cluster = "lab", .secret = "a secret of some length"};
     made.listen = net::endpoint::any_v4(7000);
     made.peers = std::move(peers);
+    made.bootstrap_delay = std::chrono::milliseconds(50);
     return made;
 }
 
@@ -186,6 +187,13 @@ test_node& test_cluster::add() {
 }
 
 void test_cluster::cut_unnamed_links() {
+    // A founding needs links between all founders.
+    await([this] {
+        return std::ranges::all_of(nodes(), [this](const test_node& each) {
+            return each.is_running() && each->admin().members()->status().members.size() == nodes().size();
+        });
+    });
+    world.run_for(std::chrono::milliseconds(500));
     const auto names = [](const test_node& one, const test_node& other) {
         return std::ranges::count(one.options.peers, other.address()) > 0;
     };

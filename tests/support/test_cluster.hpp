@@ -391,7 +391,7 @@ public:
     /// Adds nodes with the ids 1 to `count`, which all dial each other, to an empty cluster. Returns nodes().
     std::deque<test_node>& add_mesh(std::size_t count);
 
-    /// Cuts all links for good whose ends do not name each other in `peers`. Such members would dial each other, too.
+    /// Waits until all nodes are members. Then cuts all links for good whose ends do not name each other in `peers`.
     void cut_unnamed_links();
 
     /// Runs node_admin::remove_member() on a node, and returns its result. The other node is then banned.

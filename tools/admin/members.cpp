@@ -83,7 +83,8 @@ action define_members(CLI::App& command) {
     command.footer(change_statuses);
     const auto options = std::make_shared<change_arguments>(command);
     command.add_subcommand("list", "Show the members that a node knows");
-    command.add_subcommand("bootstrap", "Create the Raft-managed member list from the present members");
+    command.add_subcommand("bootstrap",
+                           "Wait until the cluster is founded, and let a node that is alone found one");
     command.add_subcommand("recover",
                            "Make this node the only voter on the list, if a majority is lost for good");
     CLI::App& remove =

@@ -286,11 +286,9 @@ private:
 struct peer_program {
     [[nodiscard]] std::unique_ptr<replication::node> make_node(net::loop& here,
                                                                replication::node_options settings) {
-        if (settings.raft_members) {
-            settings.raft_members->before_leaving = [this](net::nanoseconds /*timeout*/) {
-                return find_needed_vote(server->consensus_group());
-            };
-        }
+        settings.raft_members.emplace().before_leaving = [this](net::nanoseconds /*timeout*/) {
+            return find_needed_vote(server->consensus_group());
+        };
         replication::type_registry types;
         add_redis_value(types, options.durability);
         return std::make_unique<replication::node>(here, types, settings);

@@ -38,7 +38,7 @@ namespace detail {
 class shard;
 }
 
-/// The progress of a node that leaves a Raft-managed member list (member_service::leave).
+/// The progress of a node that leaves the member list (member_service::leave).
 enum class leaving_step : std::uint8_t {
     none,         ///< the node is not leaving, or has given up leaving
     handing_over, ///< the node waits until no protocol has an obstacle
@@ -51,10 +51,6 @@ public:
     /// True if this protocol also gets links to admin clients. An admin client (inspection.hpp) is a process that
     /// inspects a node's objects without joining the cluster. Clients (client.hpp) are admin clients, too.
     [[nodiscard]] virtual bool serves_admin_clients() const noexcept { return false; }
-
-    /// True if this protocol also gets links to nodes that a Raft-managed member list (admin.hpp) does not
-    /// contain.
-    [[nodiscard]] virtual bool serves_non_members() const noexcept { return false; }
 
     /// True while a peer lags behind this protocol's data by more than slow_peer_options::lag_max (node_admin::is_throttled).
     [[nodiscard]] virtual bool is_throttled() const noexcept { return false; }

@@ -123,8 +123,8 @@ clock_exchange::vote_map clock_exchange::collect_votes(net::monotonic_time now) 
     const member_list& members = cluster_->members();
     vote_map votes;
     for (const auto& [id, link] : links_) {
-        const bool may_vote = members.configured().empty() || members.is_listed(link.peer.node);
-        if (!may_vote || !link.answer || now - link.read_at > clock_reading_lifetime) {
+        if (!members.is_member(link.peer.node) || !link.answer ||
+            now - link.read_at > clock_reading_lifetime) {
             continue;
         }
         const microseconds age = whole_microseconds(now - link.read_at);
@@ -139,8 +139,10 @@ clock_exchange::vote_map clock_exchange::collect_votes(net::monotonic_time now) 
 }
 
 clock_poll clock_exchange::make_poll(net::monotonic_time now, const vote_map& votes) const {
+    // An unfounded node has its own time only if it is meant to be alone, or has met another node.
+    const bool is_placed = cluster_->knows_members() || !quorum_.empty() || around_.named_nodes() == 0;
     clock_poll poll{.own = own_vote(now),
-                    .may_decide = !is_provisional() || (cluster_->has_opened() && cluster_->knows_members()),
+                    .may_decide = !is_provisional() || (cluster_->has_opened() && is_placed),
                     .gain = gain_,
                     .is_urgent = around_.is_urgent && around_.is_urgent()};
     for (const auto& [node, vote] : votes) {
@@ -151,12 +153,8 @@ clock_poll clock_exchange::make_poll(net::monotonic_time now, const vote_map& vo
     poll.expected = poll.members;
     if (floor_) {
         poll.floor = lead_of(floor_->at(now), at(now));
-    } else if (standing_ != clock_standing::agreed && cluster_->members().configured().empty()) {
-        // The address of a removed member may still be dialled. It does not stand for an unknown node.
-        const member_list& list = cluster_->members();
-        const std::size_t removed = std::ranges::count_if(
-            list.rows(), [&](const auto& row) { return row.second.is_named && !list.is_listed(row.first); });
-        poll.expected = std::max(poll.members + removed, 1 + around_.named_nodes()) - removed;
+    } else if (standing_ != clock_standing::agreed && !cluster_->knows_members()) {
+        poll.expected = std::max(poll.members, 1 + around_.named_nodes());
     }
     return poll;
 }
@@ -166,7 +164,7 @@ void clock_exchange::update_quorum() {
     const std::array<std::uint64_t, 3> revision{members.changes().count(), members.number(),
                                                 cluster_->known_nodes()};
     if (revision != quorum_revision_) {
-        quorum_ = cluster_->quorum_members();
+        quorum_ = cluster_->other_members();
         quorum_revision_ = revision;
     }
 }

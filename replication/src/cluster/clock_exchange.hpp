@@ -187,7 +187,7 @@ private:
     /// The start of an unbroken series of the verdict clock_move::step_if_lasting.
     std::optional<net::monotonic_time> disputed_since_;
 
-    /// The result of quorum_members(), which is slow if many nodes have passed through the cluster.
+    /// The result of other_members(), which is slow if many nodes have passed through the cluster.
     std::vector<node_id> quorum_;
     std::optional<std::array<std::uint64_t, 3>> quorum_revision_;
 

@@ -31,16 +31,6 @@ namespace {
     return copy.completed != completed.id && !has_promised && !has_successor && !is_new_to(copy, completed);
 }
 
-/// True if the holders of a closing knew neither this copy nor any of its data, as when emptied nodes were alone. The
-/// copy may then be the only one with the cluster's data, so it must not give way.
-[[nodiscard]] bool is_blind_to(const closing_standing& copy, const closing& other) {
-    const auto is_known = [&](const crdt::replica_id& origin) {
-        return other.horizon.at(origin) != 0;
-    };
-    return other.incarnation_of(copy.process.node) == 0 && !other.ended.is_closed({copy.process.node, 0}) &&
-           std::ranges::none_of(copy.origins, is_known);
-}
-
 void write_closing_id(crdt::byte_writer& out, const codec::closing_id& id) {
     for (const std::uint64_t each : {id.shared, id.number, id.closer.node, id.closer.incarnation}) {
         out.write_varint(each);
@@ -215,20 +205,14 @@ void closing_ledger::break_promise() noexcept {
 
 closing_verdict closing_ledger::judge(const closing_standing& own, const closing_state& theirs) const {
     const closing_standing& peer = theirs.standing;
-    const bool is_own_outdated = has_missed(own, theirs.completed) && !is_blind_to(own, theirs.completed);
-    const bool is_peer_outdated = refuses(peer) && !is_blind_to(peer, completed_);
+    const bool is_own_outdated = has_missed(own, theirs.completed);
+    const bool is_peer_outdated = refuses(peer);
     // If each has missed the closing of the other, only one of them must give way.
     if (is_own_outdated && (!is_peer_outdated || own.completed < peer.completed)) {
         return closing_verdict::self_is_outdated;
     }
     if (is_peer_outdated) {
         return closing_verdict::peer_is_outdated;
-    }
-    if (has_missed(own, theirs.completed)) {
-        return closing_verdict::peer_began_anew;
-    }
-    if (refuses(peer)) {
-        return closing_verdict::self_began_anew;
     }
     // A removed or replaced process that keeps dialling must not cost this copy a promise that is about to be needed.
     const std::uint64_t holder = promised_.incarnation_of(peer.process.node);

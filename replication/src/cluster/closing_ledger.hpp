@@ -82,9 +82,7 @@ enum class closing_verdict : std::uint8_t {
     accepted,
     peer_is_outdated, ///< the peer has missed a completed closing
     self_is_outdated, ///< this copy has
-    peer_began_anew, ///< the peer's closing ends writers of this copy's data, but knew neither the copy nor the data
-    self_began_anew, ///< the reverse
-    peer_has_ended,  ///< the promised closing ends the peer's process, so its data must wait for the outcome
+    peer_has_ended,   ///< the promised closing ends the peer's process, so its data must wait for the outcome
 };
 
 class closing_ledger {

@@ -41,12 +41,12 @@ std::uint64_t holder_record::renew() {
 bool holder_record::is_committed(std::uint64_t claim) const noexcept {
     const codec::list_row* const row = find_row(list_, members_.self());
     // The upper bound rules out the row of an earlier process, whose random claim may be higher than this one.
-    return list_.number == 0 || (row != nullptr && claim <= row->claim && row->claim <= claim_);
+    return !is_kept_ || (row != nullptr && claim <= row->claim && row->claim <= claim_);
 }
 
 codec::shard_sets holder_record::own() const {
     codec::shard_sets sets;
-    for (auto each = own_.begin(); each != own_.end(); each = own_.upper_bound(*each)) {
+    for (auto each = own_.begin(); is_kept_ && each != own_.end(); each = own_.upper_bound(*each)) {
         sets[each->first].push_back(each->second);
     }
     return sets;
@@ -54,29 +54,21 @@ codec::shard_sets holder_record::own() const {
 
 bool holder_record::is_up_to_date() const {
     const codec::list_row* const row = find_row(list_, members_.self());
-    return row != nullptr && (claim_ == first_claim ? row->claim != 0 : row->claim == claim_) &&
-           row->holdings == own();
+    return !is_kept_ || (row != nullptr && (claim_ == first_claim ? row->claim != 0 : row->claim == claim_) &&
+                         row->holdings == own());
 }
 
 std::vector<node_id> holder_record::of(std::uint64_t keyspace, std::uint32_t shard) const {
+    if (!is_kept_) {
+        return members_.member_ids();
+    }
     std::vector<node_id> found;
-    if (list_.number != 0) {
-        for (const codec::list_row& each : list_.rows) {
-            if (may_hold(each, keyspace, shard)) {
-                found.push_back(node_id(each.node));
-            }
-        }
-        return found;
-    }
-    std::set<node_id> all(members_.configured().begin(), members_.configured().end());
-    for (const auto& [node, row] : members_.rows()) {
-        if (row.is_removed()) {
-            all.erase(node); // a configured member stays one, but can only return empty
-        } else {
-            all.insert(node);
+    for (const codec::list_row& each : list_.rows) {
+        if (may_hold(each, keyspace, shard)) {
+            found.push_back(node_id(each.node));
         }
     }
-    return {all.begin(), all.end()};
+    return found;
 }
 
 } // namespace phoenix::replication

@@ -5,9 +5,9 @@
 //   if (holders.is_committed(claim)) { ... }        // the node may store data of the shard
 //   for (const node_id node : holders.of(keyspace, shard)) { ... }
 //
-// With a Raft-managed member list, each node names its shards in its own row. A node stays a holder until it has deleted
-// its copy, or is removed. Without that list, a record could be lost together with the copies that it names.
-// So every known node then holds every shard, until it is removed. Not thread-safe.
+// Each member names its shards in its own row of the member list. It stays a holder until it has deleted its copy, or is
+// removed. If no voter has a disk, the rows name nothing, and every member holds every shard. Otherwise, a node that
+// restarts could take no shard while the list's group waits for its lost voters. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/list_messages.hpp>
@@ -15,6 +15,7 @@
 #include <phoenix/net/loop.hpp>
 
 #include "base/tick_agenda.hpp"
+#include "cluster/list_rules.hpp"
 #include "cluster/member_list.hpp"
 
 #include <cstdint>
@@ -39,12 +40,12 @@ public:
     /// Asks Raft to commit this node's shards anew. Returns the argument for is_committed().
     [[nodiscard]] std::uint64_t renew();
 
-    /// True if the list was committed after that call of renew(), or if there is no Raft-managed list. The list then
+    /// True if the list was committed after that call of renew(), or if it keeps no record. The list then
     /// names the shards that this node had at the call and still has, and every node that was a holder before it.
     [[nodiscard]] bool is_committed(std::uint64_t claim) const noexcept;
 
     /// The values for this node's row.
-    [[nodiscard]] std::uint64_t claim() const noexcept { return claim_; }
+    [[nodiscard]] std::uint64_t claim() const noexcept { return is_kept_ ? claim_ : 0; }
 
     [[nodiscard]] codec::shard_sets own() const;
 
@@ -53,10 +54,12 @@ public:
 
     // --- All nodes.
 
-    void adopt(const codec::raft_member_list& list) { list_ = list; }
+    void adopt(const codec::raft_member_list& list) {
+        list_ = list;
+        is_kept_ = has_disk_voter(list);
+    }
 
-    /// Returns the holders of a shard, ascending. Without a Raft-managed list, configured members that this node has
-    /// never heard of are included.
+    /// Returns the holders of a shard, ascending.
     [[nodiscard]] std::vector<node_id> of(std::uint64_t keyspace, std::uint32_t shard) const;
 
 private:
@@ -69,6 +72,7 @@ private:
     std::multiset<std::pair<std::uint64_t, std::uint16_t>> own_;
     std::uint64_t claim_ = first_claim;
     codec::raft_member_list list_;
+    bool is_kept_ = false;
 };
 
 } // namespace phoenix::replication

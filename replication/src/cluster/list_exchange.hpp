@@ -1,18 +1,12 @@
-// Spreads a Raft-managed member list, opens links between its members, and carries requests for changes to the voters.
+// Spreads the member list, reports what a founding needs, and carries requests for changes to the list's leader.
 //
-//   list_exchange exchange(can_vote, 0, [] { ... });
+//   list_exchange exchange(nodes, {.has_disk = true}, [] { ... });
 //   self.add(exchange);
 //   exchange.offer(committed);                      // from the Raft group, or from disk
 //   exchange.use(exchange.latest());                // once it is on disk
 //
-// Only committed lists travel, so a node can take the list with the highest number from any peer. Each side of a link
-// *admits* the other once its own list is at least as new as the peer's, and contains both nodes. The link opens when
-// both sides have admitted each other. So a newcomer gets data only from nodes that count it as a member. A node
-// without a list admits every node.
-//
-// Nodes with separately bootstrapped lists refuse each other in the handshake. A node that had no list then keeps the
-// first one that it gets, and closes the links that name another. It names its own list before it passes on any data of
-// that cluster, so nothing crosses it.
+// Only committed lists travel, so a node can take the list with the highest number from any peer. Both ends of a link
+// have the same cluster id, or none: a node gets its first list in a handshake (node/cluster_identity.hpp).
 //
 // If a node's row is missing or outdated, the node keeps requesting a new one. Each attempt goes to all peers, since a
 // newcomer does not know the leader. Not thread-safe.
@@ -25,32 +19,39 @@
 #include <phoenix/replication/telemetry.hpp>
 
 #include "base/builtin_protocol.hpp"
-#include "cluster/member_source.hpp"
+#include "cluster/member_host.hpp"
+#include "cluster/membership.hpp"
 
 #include <chrono>
 #include <cstdint>
 #include <functional>
 #include <map>
 #include <optional>
-#include <set>
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
 
-class list_exchange final : public builtin_protocol, public member_source {
+class list_exchange final : public builtin_protocol {
 public:
     /// Requests, indexed by the node that they concern.
-    using requests = std::map<node_id, codec::list_row>;
+    using requests = std::map<node_id, codec::list_request>;
 
-    /// The pause between two attempts of a request.
+    /// The first pause between two attempts of a request.
     static constexpr net::nanoseconds retry_interval = std::chrono::milliseconds(250);
 
-    /// `can_vote` is the value for this node's row. `changed` is called after a list or a request has
-    /// arrived, and after a list was adopted. `initial_members` is node_options::bootstrap_expect.
-    list_exchange(bool can_vote, std::uint64_t initial_members, std::function<void()> changed);
+    /// The part of this node in the list's group.
+    struct voter {
+        bool has_disk = false;
+        bool abstains = false;
+    };
+
+    /// `nodes` must outlive the exchange. `changed` is called after a list, a status or a request has arrived, a link has
+    /// changed, or a list was adopted.
+    list_exchange(member_list& nodes, voter role, std::function<void()> changed);
 
     // --- Lists.
 
@@ -67,12 +68,25 @@ public:
     /// The list that the node has adopted.
     [[nodiscard]] const codec::raft_member_list& current() const noexcept { return current_; }
 
+    // --- Statuses.
+
+    /// Each sets the field of codec::list_status that has its name.
+    void set_founders(std::uint64_t founders) { set_own(own_.founders, founders); }
+
+    void set_lacks_group(bool lacks_group) { set_own(own_.lacks_group, lacks_group); }
+
+    /// Returns the last status of this node or a linked one; null if there is none.
+    [[nodiscard]] const codec::list_status* status_of(node_id node) const noexcept;
+
+    /// Returns the members of current() that have no link to this node.
+    [[nodiscard]] std::vector<node_id> absent_members() const;
+
     // --- Changes.
 
     /// Makes one attempt to bring a request to the leader.
-    void request(const codec::list_row& wanted);
+    void request(const codec::list_row& wanted, removal_mode mode = removal_mode::checked);
 
-    /// Returns the requests that have arrived since the last call. A node that cannot vote collects none.
+    /// Returns the requests that have arrived since the last call. A node that abstains collects none.
     [[nodiscard]] requests take_requests() noexcept;
 
     /// Refuses all further writes, and requests this node's removal once it has handed over its data
@@ -81,9 +95,7 @@ public:
 
     [[nodiscard]] bool is_leaving() const noexcept { return is_leaving_; }
 
-    [[nodiscard]] bool has_handed_over() const noexcept override { return has_handed_over_; }
-
-    [[nodiscard]] std::uint64_t list_id() const noexcept override { return latest_.cluster_id; }
+    [[nodiscard]] bool has_handed_over() const noexcept { return has_handed_over_; }
 
     // --- The node. The functions below require that the exchange was added to a node that still exists.
 
@@ -91,21 +103,16 @@ public:
 
     [[nodiscard]] member_host& host() const noexcept { return *node_; }
 
-    /// True if this node is one of those that found the list automatically.
-    [[nodiscard]] bool is_initial_member() const noexcept { return self_ <= initial_members_; }
-
     /// True if this node is leaving, and waits for other members to take its data.
     [[nodiscard]] bool is_handing_over() const;
 
     /// True if this node has handed over its data, and is off the list.
     [[nodiscard]] bool has_left() const noexcept;
 
-    /// Returns the number of the list that a node uses. Returns nothing if there is no open link to that node, or if
-    /// the node does not support lists.
+    /// Returns the number of the list that a linked node uses.
     [[nodiscard]] std::optional<std::uint64_t> list_at(node_id node) const noexcept;
 
-    /// True if a member has exchanged data with the node, as it may have done just before the first list.
-    [[nodiscard]] bool has_heard_of(node_id node) const;
+    [[nodiscard]] const membership& others() const noexcept { return *others_; }
 
     /// Returns the reason why a leaving node has not handed over its data yet.
     [[nodiscard]] std::string handover_obstacle() const;
@@ -113,32 +120,31 @@ public:
     /// Returns the reason why the other members cannot do without this node; empty if they can.
     [[nodiscard]] std::string_view find_need() const;
 
-    /// Returns the reason why this node cannot propose the first list; empty if it can.
-    [[nodiscard]] std::string bootstrap_obstacle() const;
-
-    /// Returns the first list, without its numbers.
-    [[nodiscard]] codec::raft_member_list draft_first() const;
+    /// Returns the request that gives this node an up-to-date row in a list.
+    [[nodiscard]] codec::list_row own_row(const codec::raft_member_list& in) const;
 
     /// Returns the address for this node's row.
     [[nodiscard]] std::string address() const;
 
 private:
     struct link_state {
-        node_id node = 0;
-        bool takes_part = false;
+        crdt::replica_id peer;
         /// The last status that was received, and the last that was sent.
         std::optional<codec::list_status> theirs = {};
         std::optional<codec::list_status> ours = {};
         /// The number of the last list that was sent.
         std::uint64_t list_sent = 0;
-        /// Never reset: a link is closed instead. `is_open` implies `is_admitted`.
-        bool is_admitted = false;
-        bool is_open = false;
     };
 
-    [[nodiscard]] std::string_view name() const noexcept override { return "membership"; }
+    template <class Field>
+    void set_own(Field& field, Field value) {
+        if (std::exchange(field, value) != value) {
+            is_unsettled_ = true;
+            request_tick();
+        }
+    }
 
-    [[nodiscard]] bool serves_non_members() const noexcept override { return true; }
+    [[nodiscard]] std::string_view name() const noexcept override { return "membership"; }
 
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override { return retry_due_; }
 
@@ -150,22 +156,17 @@ private:
     void attach(const node_context& node) override;
     void write_metrics(telemetry::metric_writer& out) const override;
 
-    /// Throws errc::protocol_violation if a peer names a list that cannot exist, and like expect_same_origin().
+    /// Throws errc::protocol_violation if a peer names a list that cannot exist, or that of another cluster.
     void check_number(link_id link, std::uint64_t cluster_id, std::uint64_t number) const;
     void receive_status(link_id link, const codec::list_status& message);
     void receive_request(link_id link, const codec::list_request& message);
     /// Keeps a request for take_requests().
-    void collect(const codec::list_row& wanted);
+    void collect(const codec::list_request& wanted);
     void adopt(codec::raft_member_list list, protocol_output& out);
-    void update_dialling();
     void serve(link_id id, link_state& link, protocol_output& out);
-    void open_if_admitted(link_id id, link_state& link);
-    [[nodiscard]] bool may_link(node_id node) const noexcept;
-    /// Returns the request that gives this node an up-to-date row in a list.
-    [[nodiscard]] codec::list_row own_row(const codec::raft_member_list& in) const;
     [[nodiscard]] std::optional<codec::list_row> own_request() const;
     /// Logs a warning once this node has asked to join for a long time.
-    void watch_joining(bool has_asked, protocol_output& out);
+    void watch_joining(net::monotonic_time now, bool has_asked, protocol_output& out);
     void advance_leaving();
     /// Returns true, and sets `confirmed_disks_` and `confirmed_processes_`, if enough disks have `to_hand_over_`.
     bool try_confirm_disks();
@@ -182,8 +183,7 @@ private:
     void send_requests(protocol_output& out);
     void check() const noexcept;
 
-    const bool can_vote_;
-    const std::uint64_t initial_members_;
+    member_list& nodes_;
     const std::function<void()> changed_;
     node_id self_ = 0;
     /// These are null until the exchange is added to a node.
@@ -195,18 +195,23 @@ private:
     codec::raft_member_list latest_;
     codec::raft_member_list current_;
     std::optional<codec::raft_member_list> next_;
+    /// The status that this node sends, without the fields that differ from link to link.
+    codec::list_status own_;
     std::map<link_id, link_state> links_;
 
     requests collected_;
     requests outgoing_;
     net::monotonic_time retry_due_ = net::no_deadline;
-    std::int64_t requests_to_join_ = 0;
+    /// Doubles with each attempt, until a link or the list changes.
+    net::nanoseconds retry_pause_ = retry_interval;
+    net::monotonic_time warning_due_ = net::no_deadline;
+    net::nanoseconds warning_pause_ = std::chrono::seconds(10);
+    /// The value of membership::has_opened() at the last tick.
+    bool was_open_ = false;
     /// The value of holder_record::claim() at the last tick.
     std::uint64_t claim_seen_ = 0;
     /// The result of address() when the links last changed.
     std::string address_seen_;
-    /// The addresses that the node dials only because of this exchange.
-    std::set<std::string> dialled_;
 
     bool is_leaving_ = false;
     /// The batches that a leaving node must hand over in the present round.

@@ -29,9 +29,14 @@ std::size_t count_members(const codec::raft_member_list& in) noexcept {
     return static_cast<std::size_t>(std::ranges::count_if(in.rows, &codec::list_row::is_member));
 }
 
+bool has_disk_voter(const codec::raft_member_list& in) noexcept {
+    return std::ranges::any_of(in.rows,
+                               [](const codec::list_row& each) { return each.is_member() && each.can_vote; });
+}
+
 bool has_other_voter(const codec::raft_member_list& in, node_id node) noexcept {
-    return std::ranges::any_of(in.rows, [node](const codec::list_row& each) {
-        return each.is_member() && each.can_vote && each.node != node;
+    return std::ranges::any_of(in.rows, [node, needs_disk = has_disk_voter(in)](const codec::list_row& each) {
+        return each.is_member() && (each.can_vote || !needs_disk) && each.node != node;
     });
 }
 
@@ -85,9 +90,8 @@ bool is_applicable(const codec::raft_member_list& to, const codec::list_row& req
     const bool is_next_revision = request.revision == (present != nullptr ? present->revision : 0) + 1;
     // The difference is unsigned, so a listing can neither go back nor jump ahead.
     const bool is_next_listing = request.listing - (present != nullptr ? present->listing : 0) <= 1;
-    // A node that has missed the first list gets its first row by its removal.
-    const bool is_removable =
-        present != nullptr || (request.checked_members != 0 && to.rows.size() < list_rows_max);
+    // A node that leaves before it was added gets its first row by that.
+    const bool is_removable = present != nullptr || (request.left_in != 0 && to.rows.size() < list_rows_max);
     return is_next_revision && is_next_listing &&
            (request.is_member() ? has_room_for(to, node_id(request.node)) : is_removable);
 }
@@ -106,20 +110,14 @@ void put_row(codec::raft_member_list& into, codec::list_row row) {
     }
 }
 
-codec::raft_member_list first_list(const membership& known) {
-    const member_list& members = known.members();
-    codec::raft_member_list first;
-    for (const auto& [node, row] : members.rows()) {
-        if (row.is_removed() || members.is_listed(node)) {
-            first.rows.push_back({.node = node, .revision = 1, .listing = row.listing, .ban = row.ban});
+std::uint64_t generation_of(const codec::raft_member_list& list) {
+    std::vector<std::uint64_t> words;
+    for (const codec::list_row& each : list.rows) {
+        if (each.is_member()) {
+            words.insert(words.end(), {each.node, each.listing});
         }
     }
-    for (const node_id node : known.other_members()) {
-        if (!has_member(first, node)) {
-            put_row(first, joining_row(first, {.node = node}));
-        }
-    }
-    return first;
+    return list.number != 0 ? crdt::bytes_hash(words) | 1U : 0;
 }
 
 bool is_member_address(const std::string& address) {
@@ -166,6 +164,23 @@ void check_list(const codec::raft_member_list& list) {
                     fmt::format("reading member list {}: expected the checksum {}, found {}", list.number,
                                 expected, list.checksum));
     }
+}
+
+codec::raft_member_list read_list(std::span<const std::byte> payload) {
+    const codec::frame aligned =
+        codec::frame::of(codec::raft_member_list::kind, codec::lane::control, payload);
+    try {
+        auto list = codec::decode<codec::raft_member_list>(aligned.payload(), {});
+        check_list(list);
+        return list;
+    } catch (const std::system_error& e) {
+        throw_error(errc::unreadable_data, e.what());
+    }
+}
+
+std::vector<std::byte> write_list(const codec::raft_member_list& list) {
+    const codec::frame encoded = codec::encode(list);
+    return {encoded.payload().begin(), encoded.payload().end()};
 }
 
 } // namespace phoenix::replication

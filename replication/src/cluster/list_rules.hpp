@@ -1,4 +1,4 @@
-// The rules for reading and changing a Raft-managed member list.
+// The rules for reading and changing the member list.
 //
 //   const codec::list_row wanted = joining_row(list, {.node = 7, .address = "10.0.0.7:7001"});
 //   if (is_applicable(list, wanted)) { put_row(list, wanted); }
@@ -10,10 +10,9 @@
 #include <phoenix/codec/detail/list_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 
-#include "cluster/membership.hpp"
-
 #include <cstddef>
 #include <cstdint>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -35,7 +34,10 @@ inline constexpr std::uint64_t list_lead_max = std::uint64_t{1} << 50;
 
 [[nodiscard]] std::size_t count_members(const codec::raft_member_list& in) noexcept;
 
-/// True if a member other than `node` can vote. Without such a member, `node` cannot leave.
+/// True if a member has a disk for the list's group. Otherwise, the members without one vote.
+[[nodiscard]] bool has_disk_voter(const codec::raft_member_list& in) noexcept;
+
+/// True if a member could vote once `node` has left. If `node` votes with a disk, that member needs one, too.
 [[nodiscard]] bool has_other_voter(const codec::raft_member_list& in, node_id node) noexcept;
 
 /// True if the list contains the node, or can take it without exceeding a limit.
@@ -65,8 +67,8 @@ inline constexpr std::uint64_t list_lead_max = std::uint64_t{1} << 50;
 /// Adds a row, or replaces the row of the same node. A ban is never lowered.
 void put_row(codec::raft_member_list& into, codec::list_row row);
 
-/// Returns a list of the members and former members that a node knows. The list has no number and no addresses.
-[[nodiscard]] codec::raft_member_list first_list(const membership& known);
+/// Returns the value of codec::list_status::generation.
+[[nodiscard]] std::uint64_t generation_of(const codec::raft_member_list& list);
 
 /// True if `address` is empty, or if other nodes can dial it: it has a port, and is not a wildcard like 0.0.0.0.
 [[nodiscard]] bool is_member_address(const std::string& address);
@@ -76,5 +78,12 @@ void check_row(const codec::list_row& row);
 
 /// Checks a list from a peer, the Raft log or the disk. Throws errc::protocol_violation.
 void check_list(const codec::raft_member_list& list);
+
+/// Decodes and checks the payload of a `raft_member_list` frame, which need not be aligned. Throws
+/// errc::unreadable_data.
+[[nodiscard]] codec::raft_member_list read_list(std::span<const std::byte> payload);
+
+/// Returns that payload.
+[[nodiscard]] std::vector<std::byte> write_list(const codec::raft_member_list& list);
 
 } // namespace phoenix::replication

@@ -23,8 +23,7 @@ constexpr std::size_t page_words = 96;
 constexpr std::uint64_t listing_step_max = 1U << 16U;
 
 [[nodiscard]] std::size_t size_of(const codec::member& row) noexcept {
-    return 16 + row.types.size() + row.skipped.size() + row.marks.size() + 2 * row.foundings.size() +
-           row.address.size() / 8;
+    return 16 + row.types.size() + row.skipped.size() + row.marks.size() + row.address.size() / 8;
 }
 
 /// Returns the size of the union of two ascending lists.
@@ -151,7 +150,7 @@ void member_exchange::discount(link_state& from, codec::member& row) const {
     const std::uint64_t listing = known != members_.rows().end() ? known->second.listing : 0;
     if (row.listing > listing + listing_step_max) {
         row.listing = listing / 2 * 2 + listing_step_max + row.listing % 2;
-    } else if (row.listing >= listing_step_max && row.listing < listing && members_.number() == 0) {
+    } else if (row.listing >= listing_step_max && row.listing < listing) {
         // The peer has limited its step, and needs the row again.
         from.changes_sent = 0;
     }
@@ -292,9 +291,8 @@ void member_exchange::send_formats(link_id link, link_state& to, protocol_output
 void member_exchange::check() const noexcept {
     for (const auto& [id, link] : links_) {
         const auto row = members_.rows().find(link.node);
-        PHOENIX_ASSERT(members_.number() != 0 || row == members_.rows().end() || !row->second.is_removed() ||
-                           row->second.is_banned(),
-                       "a linked node is listed, unless its link is about to be closed", link.node);
+        PHOENIX_ASSERT(row == members_.rows().end() || !row->second.is_removed() || row->second.is_banned(),
+                       "a linked node is known, unless its link is about to be closed", link.node);
     }
 }
 

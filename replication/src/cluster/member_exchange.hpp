@@ -1,4 +1,4 @@
-// Exchanges the member list with all peers.
+// Exchanges the rows of the known nodes (member_list.hpp) with all peers.
 //
 //   member_exchange exchange(members, limits, nodes_max, [] { ... });     // called when the list has changed
 //   self.add(exchange);

@@ -4,11 +4,11 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
+#include "cluster/list_rules.hpp"
 #include "transport/own_address.hpp"
 
 #include <algorithm>
 #include <iterator>
-#include <set>
 #include <utility>
 
 namespace phoenix::replication {
@@ -22,21 +22,10 @@ void merge_into(std::vector<T>& list, const std::vector<T>& more) {
     list = std::move(both);
 }
 
-void merge_lowest(std::vector<codec::founding>& list, const std::vector<codec::founding>& more,
-                  std::size_t count) {
-    std::set<codec::founding> both(list.begin(), list.end());
-    both.insert(more.begin(), more.end());
-    list.assign(both.begin(), both.end());
-    list.resize(std::min(list.size(), count));
-}
-
 /// Joins two rows of one node. A later incarnation replaces only the facts of a process, such as its types.
 void join(codec::member& known, const codec::member& row) {
     const std::uint64_t listing = std::max(known.listing, row.listing);
-    std::vector<codec::founding> foundings = known.foundings;
-    merge_lowest(foundings, row.foundings, codec::member::foundings_max);
     const codec::member_zone zone = std::max(known.zone, row.zone);
-    const bool is_named = known.is_named || row.is_named;
     const std::uint64_t first_incarnation = std::max(known.first_incarnation, row.first_incarnation);
     const std::uint64_t ban = std::max(known.ban, row.ban);
     const codec::member_standing standing{std::max(known.standing.step, row.standing.step)};
@@ -52,8 +41,6 @@ void join(codec::member& known, const codec::member& row) {
         }
     }
     known.listing = listing;
-    known.foundings = std::move(foundings);
-    known.is_named = is_named;
     known.zone = zone;
     known.first_incarnation = first_incarnation;
     known.ban = ban;
@@ -61,11 +48,6 @@ void join(codec::member& known, const codec::member& row) {
 }
 
 } // namespace
-
-member_list::member_list(node_id self, std::vector<node_id> configured)
-    : self_(self), configured_(std::move(configured)) {
-    std::ranges::sort(configured_);
-}
 
 bool member_list::merge(const codec::member& row) {
     const auto [index, is_new] = rows_.try_emplace(node_id(row.node), row);
@@ -77,11 +59,7 @@ bool member_list::merge(const codec::member& row) {
         const codec::member& later = row.incarnation > before.incarnation ? row : before;
         known.listing = later.listing;
     }
-    if (number_ != 0) {
-        // Only the Raft-managed list sets these. If a peer's row could, nodes with the same list would have different
-        // views.
-        known.listing = is_new ? 0 : before.listing;
-    } else if (row.node != self_ && known.is_banned()) {
+    if (row.node != self_ && known.is_banned()) {
         // A node that had not heard of the ban may have listed this one again.
         known.listing |= 1;
     }
@@ -100,24 +78,9 @@ bool member_list::merge(const codec::member& row) {
     return has_changed;
 }
 
-void member_list::add_founding(codec::founding found) {
-    // If a group is bootstrapped anew, the row keeps its first id, which the absent members know.
-    if (std::ranges::count(rows_.at(self_).foundings, found.group, &codec::founding::group) == 0) {
-        merge({.node = self_, .foundings = {found}});
-    }
-}
-
-std::vector<codec::founding> member_list::foundings() const {
-    std::vector<codec::founding> all;
-    for (const auto& [node, row] : rows_) {
-        merge_lowest(all, row.foundings, codec::hello::foundings_max);
-    }
-    return all;
-}
-
 bool member_list::remove_member(node_id node) {
     const auto found = rows_.find(node);
-    if (!configured_.empty() || node == self_ || found == rows_.end() || found->second.is_removed()) {
+    if (node == self_ || found == rows_.end() || found->second.is_removed()) {
         return false;
     }
     ++found->second.listing;
@@ -134,7 +97,7 @@ void member_list::restore(node_id node) {
     const auto found = rows_.find(node);
     // The counter is raised instead of being reset. Rows are joined by their maximum, so a delayed copy of the old row
     // would otherwise remove the node again.
-    if (number_ == 0 && found != rows_.end() && found->second.is_removed()) {
+    if (found != rows_.end() && found->second.is_removed()) {
         ++found->second.listing;
         ++arrivals_;
         changes_.note(node);
@@ -145,32 +108,59 @@ void member_list::adopt(const codec::raft_member_list& list) {
     PHOENIX_ASSERT(list.number >= number_ && list.number != 0, "the number of the list never decreases",
                    list.number, number_);
     number_ = list.number;
-    configured_.clear();
-    for (auto& [node, row] : rows_) {
-        row.listing = 0;
-    }
+    members_.clear();
     for (const codec::list_row& each : list.rows) {
-        codec::member& row = rows_[node_id(each.node)];
-        row.node = each.node;
-        row.listing = each.listing;
-        row.ban = std::max(row.ban, each.ban);
         if (each.is_member()) {
-            configured_.push_back(node_id(each.node));
+            members_.push_back(node_id(each.node));
         }
     }
-    for (const auto& [node, row] : rows_) {
-        changes_.note(node);
+    for (const codec::list_row& each : list.rows) {
+        if (const std::uint64_t ban = each.is_member() ? 0 : std::max(each.ban, each.left_in);
+            each.is_member() || ban != 0) {
+            codec::member row{.node = each.node, .ban = ban};
+            row.address = each.address; // until the node's own row arrives
+            merge(row);
+        }
     }
-    ++arrivals_;
+    if (const std::uint64_t next = generation_of(list); std::exchange(generation_, next) != next) {
+        ++generation_changes_;
+        ++arrivals_;
+    }
+    changes_.note(self_);
     check();
 }
 
-bool member_list::is_listed(node_id node) const noexcept {
-    if (!configured_.empty()) {
-        return std::ranges::binary_search(configured_, node);
+void member_list::set_generation_of(const crdt::replica_id& process, std::uint64_t generation) {
+    auto& known = generations_[process.node];
+    if (process.incarnation >= known.first && known != std::pair(process.incarnation, generation)) {
+        known = {process.incarnation, generation};
+        ++generation_changes_;
     }
+}
+
+bool member_list::shares_generation(const crdt::replica_id& process) const noexcept {
+    const auto found = generations_.find(process.node);
+    return number_ == 0 ||
+           (found != generations_.end() && found->second == std::pair(process.incarnation, generation_));
+}
+
+bool member_list::is_known(node_id node) const noexcept {
     const auto found = rows_.find(node);
-    return found == rows_.end() || !found->second.is_removed();
+    return found == rows_.end() || !found->second.is_removed() || std::ranges::binary_search(members_, node);
+}
+
+bool member_list::is_member(node_id node) const noexcept {
+    return number_ != 0 ? std::ranges::binary_search(members_, node) : is_known(node);
+}
+
+std::vector<node_id> member_list::member_ids() const {
+    std::vector<node_id> all = members_;
+    for (const auto& [node, row] : rows_) {
+        if (number_ == 0 && !row.is_removed()) {
+            all.push_back(node);
+        }
+    }
+    return all;
 }
 
 bool member_list::is_banned(node_id node) const noexcept {
@@ -182,33 +172,13 @@ bool member_list::is_majority_without(const std::vector<node_id>& absent) const 
     const auto is_present = [&](node_id node) {
         return !std::ranges::binary_search(absent, node);
     };
-    return 2 * std::ranges::count_if(electorate(), is_present) > std::ssize(electorate());
-}
-
-const std::vector<node_id>& member_list::electorate() const {
-    if (electorate_changes_ == changes_.count()) {
-        return electorate_;
-    }
-    std::vector<node_id> named;
-    electorate_ = configured_;
-    for (const auto& [node, row] : rows_) {
-        if (configured_.empty() && !row.is_removed()) {
-            electorate_.push_back(node);
-            if (row.is_named) {
-                named.push_back(node);
-            }
-        }
-    }
-    if (named.size() >= 3) {
-        electorate_ = std::move(named);
-    }
-    electorate_changes_ = changes_.count();
-    return electorate_;
+    const std::vector<node_id> all = member_ids();
+    return 2 * std::ranges::count_if(all, is_present) > std::ssize(all);
 }
 
 node_id member_list::find_without(std::uint64_t type) const noexcept {
     for (const auto& [node, row] : rows_) {
-        if (!row.types.empty() && is_listed(node) && !std::ranges::binary_search(row.types, type)) {
+        if (!row.types.empty() && is_known(node) && !std::ranges::binary_search(row.types, type)) {
             return node;
         }
     }
@@ -217,11 +187,9 @@ node_id member_list::find_without(std::uint64_t type) const noexcept {
 
 std::vector<node_id> member_list::find_sole_holders(const std::vector<node_id>& heard,
                                                     node_id doubted) const {
-    std::vector<node_id> all = configured_;
-    for (const auto& [node, row] : rows_) {
-        if (node == doubted || (configured_.empty() && !row.is_removed())) {
-            merge_into(all, {node});
-        }
+    std::vector<node_id> all = member_ids();
+    if (rows_.contains(doubted)) {
+        merge_into(all, {doubted});
     }
     std::vector<node_id> silent;
     std::ranges::set_difference(all, heard, std::back_inserter(silent));
@@ -282,7 +250,7 @@ bool member_list::has_mark(node_id node, std::uint64_t mark) const noexcept {
 
 bool member_list::is_marked_by_any(std::uint64_t mark) const noexcept {
     return std::ranges::any_of(rows_, [&](const auto& each) {
-        return std::ranges::binary_search(each.second.marks, mark) && is_listed(each.first);
+        return std::ranges::binary_search(each.second.marks, mark) && is_known(each.first);
     });
 }
 
@@ -296,7 +264,7 @@ bool member_list::hash_alike(std::string_view format) const {
         return false;
     }
     const auto lacks_conversion = [&](const auto& each) {
-        return is_listed(each.first) && !has_mark(each.first, format_mark::converts(own.name, own.version));
+        return is_known(each.first) && !has_mark(each.first, format_mark::converts(own.name, own.version));
     };
     if (formats_.is_pending(format) && std::ranges::any_of(rows_, lacks_conversion)) {
         return false;
@@ -306,15 +274,15 @@ bool member_list::hash_alike(std::string_view format) const {
     }
     const std::uint64_t mark = format_mark::hashes(own.name, own.shape);
     return std::ranges::all_of(rows_, [&](const auto& each) {
-        return each.second.marks.empty() || has_mark(each.first, mark) || !is_listed(each.first);
+        return each.second.marks.empty() || has_mark(each.first, mark) || !is_known(each.first);
     });
 }
 
 void member_list::check() const noexcept {
     const auto own = rows_.find(self_);
-    PHOENIX_ASSERT(number_ != 0 || own == rows_.end() || !own->second.is_removed(),
-                   "only a Raft-managed list can lack the local node", self_, own->second.listing);
-    PHOENIX_ASSERT(number_ == 0 || !configured_.empty(), "a Raft-managed list has a member", number_);
+    PHOENIX_ASSERT(own == rows_.end() || !own->second.is_removed(), "a node knows itself", self_,
+                   own->second.listing);
+    PHOENIX_ASSERT(number_ == 0 || !members_.empty(), "a list has a member", number_);
 }
 
 } // namespace phoenix::replication

@@ -1,15 +1,17 @@
-// The members of the cluster, and the object types that each of them supports.
+// The known nodes, the object types that each of them supports, and which of them are members.
 //
-//   member_list members(self, {});                  // every node ever heard of, until it is forgotten
-//   members.merge(row);                             // from a peer
-//   if (const node_id node = members.find_without(type)) { ... }      // `node` does not know the type yet
+//   member_list nodes(self);
+//   nodes.merge(row);                               // from a peer
+//   nodes.adopt(list);                              // from the founder, or from Raft
+//   if (const node_id node = nodes.find_without(type)) { ... }        // `node` does not know the type yet
 //
-// New types are used only once every listed node supports them, whether it is linked or not. A node
-// whose types are unknown is assumed to support all types.
+// A node is *known* from its first link until it is removed. It exchanges data, and garbage collection waits for it. New
+// types are used only once every known node supports them, whether it is linked or not. A node whose types are unknown is
+// assumed to support all types. Each row describes one node. Rows form a lattice: nodes that have received the same rows,
+// in any order, know the same nodes. A long absence alone never removes a node.
 //
-// Each row describes one node. Rows form a lattice: nodes that have received the same rows, in any order, have
-// equal lists. A long absence alone never removes a node. Once a Raft-managed list (list_exchange.hpp) is adopted, it
-// alone decides who is a member. Not thread-safe.
+// The *members* are those of the numbered list (list_exchange.hpp). Only they count for majorities, hold shards and vote.
+// Without such a list, as among the copies of a placed shard, all known nodes are members. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/generated/membership.hpp>
@@ -22,21 +24,20 @@
 
 #include <cstdint>
 #include <map>
-#include <optional>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
 
 class member_list {
 public:
-    /// `configured` contains all members' ids. If it is empty, every known node is a member until it is forgotten.
-    member_list(node_id self, std::vector<node_id> configured);
+    explicit member_list(node_id self) noexcept : self_(self) {}
 
     /// Returns a list for the nodes that may have a copy of a placed shard. It shares the formats of `cluster`, which
     /// must outlive it.
     [[nodiscard]] static member_list of_shard(member_list& cluster) {
-        member_list made(cluster.self(), {});
+        member_list made(cluster.self());
         made.cluster_ = &cluster;
         return made;
     }
@@ -50,46 +51,49 @@ public:
     /// Joins a row. Returns true if it contained anything new.
     bool merge(const codec::member& row);
 
-    /// Records in the local node's row that it takes part in a Raft group.
-    void add_founding(codec::founding found);
-
-    /// Returns codec::hello::foundings. Rows outlast their nodes' data, so two nodes of one cluster keep having a founding
-    /// in common, even if the group is bootstrapped anew while one of them is away.
-    [[nodiscard]] std::vector<codec::founding> foundings() const;
-
-    /// Removes a node without banning it, which suffices for the list of a placed shard. Returns false if the members
-    /// are configured or Raft-managed, or if the node is the local one, is unknown, or was already removed.
+    /// Removes a node without banning it, which suffices for the list of a placed shard. Returns false if the node is the
+    /// local one, is unknown, or was already removed.
     bool remove_member(node_id node);
 
     /// Lists a removed node again, unless it is another one, and is banned.
     void restore(node_id node);
 
-    /// Replaces the members by those of a Raft-managed list, which need not contain the local node.
+    /// Replaces the members, which need not include the local node. Bans the nodes that the list has removed.
     void adopt(const codec::raft_member_list& list);
 
-    /// The number of the Raft-managed list; 0 if none was adopted.
+    /// The number of the adopted list; 0 until the cluster is founded.
     [[nodiscard]] std::uint64_t number() const noexcept { return number_; }
+
+    /// See codec::list_status::generation.
+    [[nodiscard]] std::uint64_t generation() const noexcept { return generation_; }
+
+    /// Records the generation that a process has announced last; 0 while that is unknown.
+    void set_generation_of(const crdt::replica_id& process, std::uint64_t generation);
+
+    /// True if the answers of a process count for the majorities of this node.
+    [[nodiscard]] bool shares_generation(const crdt::replica_id& process) const noexcept;
+
+    /// The number of changes in the results of that function.
+    [[nodiscard]] std::uint64_t generation_changes() const noexcept { return generation_changes_; }
 
     /// The id of the local node.
     [[nodiscard]] node_id self() const noexcept { return self_; }
 
-    [[nodiscard]] bool is_listed(node_id node) const noexcept;
+    /// False only if the node was removed. A node without a row may be known to others.
+    [[nodiscard]] bool is_known(node_id node) const noexcept;
+
+    [[nodiscard]] bool is_member(node_id node) const noexcept;
+
+    /// Returns the ids of the members, ascending.
+    [[nodiscard]] std::vector<node_id> member_ids() const;
 
     /// True if the node was removed, and is not known to have started with new data since.
     [[nodiscard]] bool is_banned(node_id node) const noexcept;
 
-    /// The ids of the members that count when majorities are computed, ascending. Configured and Raft-managed members
-    /// all count. Otherwise, a node that no other node names as a peer may only have passed through. Such nodes count only
-    /// if fewer than three nodes are named, since they are then needed to tell a majority from a minority.
-    [[nodiscard]] const std::vector<node_id>& electorate() const;
-
     /// True if a majority remains without the members in `absent`, which must be ascending.
     [[nodiscard]] bool is_majority_without(const std::vector<node_id>& absent) const;
 
-    /// The ids of all members if they are configured or Raft-managed, ascending; otherwise empty.
-    [[nodiscard]] const std::vector<node_id>& configured() const noexcept { return configured_; }
-
-    /// Returns a listed node that does not know a type; 0 if there is none.
+    /// Returns a known node that does not know a type; 0 if there is none.
     [[nodiscard]] node_id find_without(std::uint64_t type) const noexcept;
 
     /// Returns the nodes outside `heard` (ascending) if they may be the only ones with a write that a majority has
@@ -114,11 +118,11 @@ public:
     /// then be incomplete.
     [[nodiscard]] bool has_all_for(node_id from, node_id to) const noexcept;
 
-    /// True if a node, or any listed node, has announced a format_mark.
+    /// True if a node, or any known node, has announced a format_mark.
     [[nodiscard]] bool has_mark(node_id node, std::uint64_t mark) const noexcept;
     [[nodiscard]] bool is_marked_by_any(std::uint64_t mark) const noexcept;
 
-    /// False if some listed nodes run releases that hash equal objects of this declared format differently.
+    /// False if some known nodes run releases that hash equal objects of this declared format differently.
     [[nodiscard]] bool hash_alike(std::string_view format) const;
 
     [[nodiscard]] format_catalog& formats() noexcept { return is_cluster() ? formats_ : cluster_->formats_; }
@@ -144,8 +148,8 @@ private:
 
     node_id self_;
     member_list* cluster_ = nullptr;
-    /// Ascending.
-    std::vector<node_id> configured_;
+    /// The members of the adopted list, ascending.
+    std::vector<node_id> members_;
     std::map<node_id, codec::member> rows_;
     format_catalog formats_;
     closing_ledger closings_;
@@ -153,9 +157,10 @@ private:
     change_log<node_id> changes_;
     std::uint64_t arrivals_ = 0;
     std::uint64_t number_ = 0;
-    /// The electorate as of this number of changes.
-    mutable std::optional<std::uint64_t> electorate_changes_;
-    mutable std::vector<node_id> electorate_;
+    std::uint64_t generation_ = 0;
+    /// For each node, its latest process that was linked, and the generation of that process.
+    std::map<node_id, std::pair<std::uint64_t, std::uint64_t>> generations_;
+    std::uint64_t generation_changes_ = 0;
 };
 
 } // namespace phoenix::replication

@@ -32,19 +32,18 @@ public:
     /// The members, and what each of them supports.
     [[nodiscard]] virtual const member_list& members() const noexcept = 0;
 
-    /// False while there may be members of which this node has not heard. Unless the members are configured or
-    /// Raft-managed, this is so while the node is loading, and while it dials other nodes but has never met one.
+    /// False until the cluster is founded. For a placed shard, false while the copy is loading.
     [[nodiscard]] virtual bool knows_members() const = 0;
 
     /// True once this node has finished loading. Stays false if the node stops while it is loading.
     [[nodiscard]] virtual bool has_opened() const noexcept = 0;
 
-    /// Returns the ids of all other members, ascending.
-    [[nodiscard]] virtual std::vector<node_id> other_members() const = 0;
+    /// Returns the ids of all other known nodes (member_list.hpp), ascending.
+    [[nodiscard]] virtual std::vector<node_id> other_nodes() const = 0;
 
-    /// Returns the ids of the other members and of this node, ascending.
-    [[nodiscard]] std::vector<node_id> members_and_self() const {
-        std::vector<node_id> all = other_members();
+    /// Returns the ids of the other known nodes and of this node, ascending.
+    [[nodiscard]] std::vector<node_id> all_nodes() const {
+        std::vector<node_id> all = other_nodes();
         all.insert(std::ranges::lower_bound(all, members().self()), members().self());
         return all;
     }
@@ -54,13 +53,10 @@ public:
         return {members().changes().count(), members().number(), known_nodes(), phase(), knows_members()};
     }
 
-    /// Returns the ids of the other members that count when majorities are computed, ascending.
-    [[nodiscard]] std::vector<node_id> quorum_members() const {
-        std::vector<node_id> all = other_members();
-        std::erase_if(all, [this](node_id node) {
-            return members().rows().contains(node) &&
-                   !std::ranges::binary_search(members().electorate(), node);
-        });
+    /// Returns the ids of the other members, ascending.
+    [[nodiscard]] std::vector<node_id> other_members() const {
+        std::vector<node_id> all = other_nodes();
+        std::erase_if(all, [this](node_id node) { return !members().is_member(node); });
         return all;
     }
 

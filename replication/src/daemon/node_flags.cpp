@@ -71,8 +71,7 @@ private:
     std::string secret_file_;
     std::vector<std::string> listen_;
     std::vector<std::uint64_t> members_;
-    bool is_raft_managed_ = options_.raft_members.has_value();
-    member_options listed_ = options_.raft_members.value_or(member_options());
+    bool has_raft_members_flag_ = false;
     std::string address_ = options_.address.value_or("");
     std::optional<link_flags> links_;
     std::chrono::seconds repair_interval_ =
@@ -116,11 +115,10 @@ void node_flags::add_common() {
                 "writes that add data are refused. 0 for no limit. By default, a third of the limit of the "
                 "control group, if that has one",
                 byte_count{});
-    flags_.add(
-        "--bootstrap-expect", options_.bootstrap_expect,
-        "The peers with the ids 1 to this number create the member list and the Raft groups, once, when "
-        "they are all linked. They need --data. Give all peers the same value. Implies --raft-members",
-        1, 32);
+    flags_.add("--bootstrap-expect", options_.bootstrap_expect,
+               "The peers with the ids 1 to this number found the cluster, and create the Raft groups. Give "
+               "all peers the same value; 1 for a peer that runs alone",
+               1, 32);
 }
 
 void node_flags::add_members() {
@@ -128,22 +126,19 @@ void node_flags::add_members() {
     flags_.add(
         "--id-from-hostname", derives_id_,
         "Instead of --id: use the number at the end of the host name, plus 1. So phoenix-0 gets the id 1");
-    bind_number(
-        app_, "--member", members_,
-        "The id of a member of the cluster; repeat this option for each member, including this node. By "
-        "default, every node that this one has heard of is a member, until it is removed",
-        node_id_format);
-    flags_.add("--raft-members", is_raft_managed_,
-               "Take part in a Raft-managed member list. `phoenix-admin members bootstrap` creates the list; "
-               "later peers need only one --peer");
+    bind_number(app_, "--member", members_,
+                "The id of a founder of the cluster; repeat this option for each one, including this node. "
+                "No other node becomes a member. By default, the peers that have met found the cluster",
+                node_id_format);
+    flags_.add("--raft-members", has_raft_members_flag_,
+               "Has no effect, since every cluster has a member list");
     flags_.add("--advertise", address_,
                "HOST:PORT at which the other members dial this peer, or an empty text if they cannot; by "
                "default, a --listen address");
-    flags_.add(
-        "--voters", options_.raft.voters_max,
-        "Maximum number of peers with --data that vote on the member list, and in the Raft groups that "
-        "follow it: 3 to 7",
-        3, 7);
+    flags_.add("--voters", options_.raft.voters_max,
+               "Maximum number of peers that vote on the member list, and in the Raft groups that "
+               "follow it: 3 to 7",
+               3, 7);
     flags_.add("--zone", options_.zone,
                "This peer's rack or data centre. The copies of a shard go to different zones");
     flags_.add("--admit-restrictive-nodes", options_.admits_restrictive_nodes,
@@ -192,6 +187,8 @@ void node_flags::add_replication() {
         "Milliseconds without a Raft leader before an election; use the same value on all peers");
     add_milliseconds("--election-timeout-max", options_.elections.election_timeout_max, {0, 60'000},
                      "Milliseconds up to which that timeout grows with the round trip; 0 keeps it fixed");
+    add_milliseconds("--bootstrap-delay", options_.bootstrap_delay, {0, 600'000},
+                     "Milliseconds for which new peers wait for an existing cluster before they found one");
     add_milliseconds("--bulk-delay", options_.tuning.session.bulk_delay, {0, 10'000},
                      "Milliseconds of bulk data that may be queued ahead of Raft's messages; 0 for no limit");
     add_milliseconds(
@@ -290,19 +287,6 @@ void node_flags::apply_member_list() {
             "as 10.0.0.1:7101, found " +
             address_);
     }
-    if (!is_raft_managed_ && options_.bootstrap_expect == 0) {
-        options_.raft_members.reset();
-        if (flags_.is_given("--voters")) {
-            throw std::invalid_argument("--voters requires --raft-members or --bootstrap-expect");
-        }
-        return;
-    }
-    if (options_.id <= options_.bootstrap_expect && options_.directory.empty()) {
-        throw std::runtime_error(fmt::format("--bootstrap-expect: expected --data on the peers 1 to {}, "
-                                             "which must remember that they have created the cluster",
-                                             options_.bootstrap_expect));
-    }
-    options_.raft_members = listed_;
 }
 
 void node_flags::apply_files() {

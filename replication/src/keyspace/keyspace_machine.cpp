@@ -2,6 +2,7 @@
 
 #include <phoenix/config.hpp>
 
+#include "cluster/founding_rules.hpp"
 #include "keyspace/rendezvous.hpp"
 #include "keyspace/replica_report.hpp"
 #include "keyspace/request_actions.hpp"
@@ -99,10 +100,14 @@ void keyspace_machine::replace_unreachable_shards() {
     }
 }
 
-shard_map keyspace_machine::assign_without(const std::vector<node_id>& absent) const {
+shard_map keyspace_machine::assign_without(const std::vector<node_id>& absent,
+                                           std::vector<node_id> added) const {
+    added.append_range(space_.candidates);
+    std::ranges::sort(added);
+    added.erase(std::ranges::unique(added).begin(), added.end());
     std::vector<node_id> staying;
     std::vector<std::uint64_t> zones;
-    for (const node_id node : space_.candidates) {
+    for (const node_id node : added) {
         if (!std::ranges::binary_search(absent, node)) {
             staying.push_back(node);
             zones.push_back(zone_of(node));
@@ -489,7 +494,18 @@ std::string keyspace_machine::leaving_obstacle() const {
 }
 
 keyspace_inventory keyspace_machine::take_inventory(const inventory_query& query) const {
-    const shard_map assigned = assign_without(query.departing);
+    // The nodes that wait for this departure become members after it, and take their share.
+    std::vector<node_id> waiting;
+    for (const auto& [link, peer] : links_) {
+        if (const node_id node = shared().links.at(link).replica.node;
+            peer.has_keyspace && !shared().node.members->is_member(node)) {
+            waiting.push_back(node);
+        }
+    }
+    if (!shared().node.members->is_member(shared().self.node)) {
+        waiting.push_back(shared().self.node);
+    }
+    const shard_map assigned = assign_without(query.departing, std::move(waiting));
     keyspace_inventory found{options().name, id(), options().factor};
     for (std::uint32_t number = 0; number < slots_.size(); ++number) {
         const shard_replica& own = shard(number);
@@ -525,6 +541,9 @@ std::string keyspace_machine::describe_replicas(std::uint32_t number) const {
         // The others only seem absent, so advice about them could make an operator give up healthy data.
         return "; this node is shut out, since it was removed, has outdated data or has a successor: see its "
                "log";
+    }
+    if (shared().node.members->number() == 0) {
+        return fmt::format("; {}", unfounded_advice);
     }
     std::string text = shared().is_restoring ? "; this node is restoring a backup" : "";
     const auto add_nodes = [&text](const char* label, const std::vector<node_id>& nodes) {

@@ -123,7 +123,8 @@ private:
     /// Gives each shard of a cache whose replicas are all unreachable to other members, where it starts empty.
     void replace_unreachable_shards();
     /// `absent` is ascending.
-    [[nodiscard]] shard_map assign_without(const std::vector<node_id>& absent) const;
+    [[nodiscard]] shard_map assign_without(const std::vector<node_id>& absent,
+                                           std::vector<node_id> added = {}) const;
     /// Recounts the awaited members, and wakes all shards.
     void take_census();
     void tick_shard(net::monotonic_time now, std::uint32_t shard);

@@ -273,13 +273,10 @@ void keyspace_service::observe_node(net::monotonic_time now) {
     if (parts_->observed == condition) {
         return;
     }
-    std::vector<node_id> members = others_->other_members();
-    if (list.is_listed(node_self_->node)) {
-        members.insert(std::ranges::lower_bound(members, node_self_->node), node_self_->node);
-    }
     shared.self = *node_self_;
-    shared.members = std::move(members);
-    shared.has_started = shared.has_started || others_->phase() == codec::node_phase::open;
+    shared.members = list.member_ids();
+    shared.has_started =
+        shared.has_started || (others_->phase() == codec::node_phase::open && others_->knows_members());
     shared.is_leaving = parts_->leaving != leaving_step::none;
     shared.is_restoring = shared.node.is_restoring();
     shared.is_stopping = others_->phase() == codec::node_phase::stopping;
@@ -287,7 +284,7 @@ void keyspace_service::observe_node(net::monotonic_time now) {
         shared.is_stopping || shared.node.is_fenced() || parts_->leaving == leaving_step::done;
     shared.member_types.clear();
     for (const auto& [node, row] : list.rows()) {
-        if (list.is_listed(node) || node == list.self()) {
+        if (list.is_known(node) || node == list.self()) {
             shared.member_types.insert(row.types.begin(), row.types.end());
         }
     }

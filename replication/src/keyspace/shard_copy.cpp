@@ -77,7 +77,7 @@ void shard_copy::drop() noexcept {
 void shard_copy::add_member(node_id node) {
     if (const auto row = list_.rows().find(node); row == list_.rows().end()) {
         exchange_.merge({.node = node});
-    } else if (!list_.is_listed(node)) {
+    } else if (!list_.is_known(node)) {
         exchange_.merge(
             {.node = node, .incarnation = row->second.incarnation, .listing = row->second.listing + 1});
     }

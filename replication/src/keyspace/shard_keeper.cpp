@@ -104,7 +104,7 @@ void shard_keeper::confirm_entry() noexcept {
 // --- All copies.
 
 bool shard_keeper::knows_no_keeper() const {
-    // With a Raft-managed list, the census has heard only the holders, and these may all have lost their memory. But a
+    // With a record of holders, the census has heard only the holders, and these may all have lost their memory. But a
     // majority has stored the record before the shard confirmed anything, and the answers must overlap that majority.
     std::vector<node_id> heard;
     std::ranges::set_difference(space_.shared.members, space_.unreachable, std::back_inserter(heard));

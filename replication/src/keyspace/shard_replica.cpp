@@ -393,6 +393,12 @@ void shard_replica::restore(net::monotonic_time now, std::unique_ptr<placed_shar
     }
     life_ = filled{.opened = was_open ? opening::usual : opening::none};
     restored_ = copy_->data().delta().joined();
+    // A clock that was set back stands at its saved time, at which the earlier process may have created this copy.
+    const crdt::replica_id self = copy_->data().self();
+    if (const std::uint64_t highest = copy_->data().highest_incarnation(self.node);
+        highest >= self.incarnation || copy_->members().closings().ended().is_closed(self)) {
+        overtake(highest);
+    }
 }
 
 void shard_replica::watch_identity(net::monotonic_time now) {
@@ -661,7 +667,7 @@ void shard_replica::update_members(net::monotonic_time now) {
     members_seen_ = copy_->members().changes().count();
     // A member that has left may have handed the shard to any node, so all nodes must have said which copies they have.
     if (stage() < copy_stage::loading || !space_.awaited.empty() ||
-        !shared.node.members->is_listed(shared.self.node)) {
+        !shared.node.members->is_member(shared.self.node)) {
         return;
     }
     const bool may_remove = next_removal_ <= now;
@@ -700,7 +706,7 @@ bool shard_replica::has_departed(const codec::member& row) {
     }
     // The cluster's rows precede those of a shard. So a node that no member knows was made up by a faulty peer.
     const member_list& cluster = *space_.shared.node.members;
-    return !cluster.is_listed(node) || (cluster.configured().empty() && !cluster.rows().contains(node));
+    return !cluster.is_known(node) || !cluster.rows().contains(node);
 }
 
 // --- Channels.

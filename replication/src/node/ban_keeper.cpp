@@ -34,29 +34,22 @@ result<> ban_keeper::expect_removable(const departure_plan& plan) const {
         return result<>::rejected(errc::invalid_request, fmt::format("node {} {}", plan.node, why));
     };
     const auto row = list_.rows().find(plan.node);
-    if (list_.number() != 0) {
-        return refuse("cannot be forgotten, since the member list is Raft-managed: remove it from the list "
-                      "(member_service::remove)");
+    if (list_.number() != 0 && list_.is_member(plan.node)) {
+        return refuse("has just become a member: try again");
     }
     if (plan.node == self().node || mesh_.find(plan.node) != nullptr) {
         return refuse("is running: stop it first");
-    }
-    // A configured member stays one. But only its ban accepts the loss of its shards, so that it can return empty.
-    if (!list_.configured().empty() && plan.kind != departure::with_loss && list_.is_listed(plan.node)) {
-        return refuse(
-            "cannot be forgotten in this way, since the members are configured: restart them without its "
-            "id, and then forget it");
     }
     if (row == list_.rows().end()) {
         return refuse("has never been a member");
     }
     if (list_.is_banned(plan.node)) {
-        return refuse("is forgotten already");
+        return refuse("was removed already");
     }
     return expect_no_ban();
 }
 
-net::task<result<>> ban_keeper::remove_member(departure_plan wanted, net::nanoseconds timeout) {
+net::task<result<>> ban_keeper::forget(departure_plan wanted, net::nanoseconds timeout) {
     if (result<> allowed = expect_removable(wanted); !allowed) {
         co_return allowed;
     }
@@ -72,9 +65,7 @@ net::task<result<>> ban_keeper::remove_member(departure_plan wanted, net::nanose
 }
 
 result<> ban_keeper::expect_no_ban() const {
-    return stays_out()
-               ? result<>::rejected(list_.is_outdated() ? errc::stale : errc::banned, describe_own_ban())
-               : result<>();
+    return stays_out() ? result<>::rejected(own_error(), describe_own_ban()) : result<>();
 }
 
 std::string ban_keeper::describe_own_ban() const {
@@ -89,7 +80,7 @@ void ban_keeper::stay_out() {
         shard_.suspend();
     }
     incarnations_.retire();
-    shard_.objects().freeze(list_.is_outdated() ? errc::stale : errc::banned);
+    shard_.objects().freeze(own_error());
     if (has_left()) {
         return;
     }

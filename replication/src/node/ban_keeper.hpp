@@ -1,4 +1,4 @@
-// Removes members for good, and keeps their data out of the cluster. If this node is the banned one, it stops working.
+// Keeps the data of removed nodes out of the cluster. If this node is the banned one, it stops working.
 //
 //   bans.admit(peer);                               // at the end of each handshake
 //   bans.enforce();                                 // after the member list has changed
@@ -34,11 +34,14 @@ public:
 
     explicit ban_keeper(context node) noexcept;
 
-    /// See node_admin::remove_member().
-    [[nodiscard]] net::task<result<>> remove_member(departure_plan wanted, net::nanoseconds timeout);
+    /// See member_host::forget().
+    [[nodiscard]] net::task<result<>> forget(departure_plan wanted, net::nanoseconds timeout);
 
     /// True once this node stays out, because it is banned or outdated. That lasts until the process ends.
     [[nodiscard]] bool stays_out() const noexcept { return incarnations_.is_retired(); }
+
+    /// True if this node stays out only because it has left.
+    [[nodiscard]] bool has_left() const { return stays_out() && has_handed_over_(); }
 
     /// Rejects if this node stays_out().
     [[nodiscard]] result<> expect_no_ban() const;
@@ -53,8 +56,10 @@ private:
     /// Rejects a removal that the present members forbid.
     [[nodiscard]] result<> expect_removable(const departure_plan& plan) const;
 
-    /// True if this node is outdated only because it has left, after which the members close its incarnations.
-    [[nodiscard]] bool has_left() const { return list_.is_outdated() && has_handed_over_(); }
+    /// The error with which this node refuses writes while it stays_out().
+    [[nodiscard]] errc own_error() const {
+        return has_left() ? errc::stopping : list_.is_outdated() ? errc::stale : errc::banned;
+    }
 
     void stay_out();
     [[nodiscard]] std::string describe_own_ban() const;

@@ -24,6 +24,13 @@ public:
     /// Must be called after the member list has changed.
     void members_changed() { is_due_ = is_due_ || list_.rows().at(self().node).may_lack_writes(); }
 
+    /// Must be called when the node begins to load again.
+    void restart() noexcept {
+        opened_us_ = 0;
+        loaded_from_.clear();
+        is_due_ = true;
+    }
+
     /// Updates this node's row.
     void review();
 

@@ -119,7 +119,7 @@ net::task<result<>> departure_check::until_not_needed_as_relay(net::monotonic_ti
             asked.insert_range(ends);
         }
         const result<inventories> round = co_await ask(std::ranges::to<std::vector>(asked), query, deadline);
-        const std::vector<node_id> members = node_.ordinary.others().other_members();
+        const std::vector<node_id> members = node_.ordinary.others().other_nodes();
         const auto reports = [&](node_id end, node_id other) {
             const auto answer = round.value.find(end);
             return answer != round.value.end() &&
@@ -154,16 +154,14 @@ net::task<result<inventories>> departure_check::gather(departure_plan plan, inve
     if (plan.mode == removal_mode::forced) {
         // A silent member vouches for nothing, and must leave time for the removal itself.
         const net::monotonic_time halfway = net::later(node_.loop.now(), (deadline - node_.loop.now()) / 2);
-        result<inventories> round = co_await ask(node_.ordinary.others().members_and_self(), *query, halfway);
+        result<inventories> round = co_await ask(node_.ordinary.others().all_nodes(), *query, halfway);
         co_return result<inventories>::ok(std::move(round.value));
     }
     for (;;) {
-        const std::vector<node_id> members = node_.ordinary.others().other_members();
-        result<inventories> round =
-            co_await ask(node_.ordinary.others().members_and_self(), *query, deadline);
+        const std::vector<node_id> members = node_.ordinary.others().other_nodes();
+        result<inventories> round = co_await ask(node_.ordinary.others().all_nodes(), *query, deadline);
         // A departure that has ended during the round is in no plan, but only some of the answers reflect it.
-        if (!widen_query(*query, round.value) && round &&
-            members == node_.ordinary.others().other_members()) {
+        if (!widen_query(*query, round.value) && round && members == node_.ordinary.others().other_nodes()) {
             co_return round;
         }
         if (!round) {
@@ -228,8 +226,7 @@ result<> departure_check::judge(const departure_plan& plan, const inventory_quer
         }
     }
     const bool is_checked = plan.mode == removal_mode::checked;
-    // A Raft-managed list gets its majority from the voters.
-    if (is_checked && members.number() == 0 && !members.is_majority_without(silent)) {
+    if (is_checked && !members.is_majority_without(silent)) {
         return result<>::rejected(
             errc::unavailable,
             fmt::format("expected a majority of the members, found no link to node {}. If they "
@@ -267,7 +264,7 @@ inventory departure_check::take_inventory(const inventory_query& query) const {
         found.incarnation = std::max({found.incarnation, known.incarnation, known.first_incarnation,
                                       known.is_removed() ? known.ban : 0});
     }
-    for (const node_id other : ordinary.others().other_members()) {
+    for (const node_id other : ordinary.others().other_nodes()) {
         const session* const link = node_.sessions.find(other);
         if (link != nullptr && !link->is_silent() && link->relay() != query.node) {
             found.linked_otherwise.push_back(other);

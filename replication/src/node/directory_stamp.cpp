@@ -50,13 +50,6 @@ directory_stamp::directory_stamp(net::loop& owner, const node_options& options)
             co_await net::sync_directory(list_directory_);
         }
     }
-    checked_.set();
-}
-
-net::task<> directory_stamp::until_checked() {
-    if (is_needed_) {
-        co_await checked_.wait();
-    }
 }
 
 void directory_stamp::expect_permission() const {

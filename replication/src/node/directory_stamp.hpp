@@ -4,7 +4,6 @@
 // stamp, such as a new one, counts as an original. Simulated files have no origin, and get no stamp.
 #pragma once
 
-#include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/node.hpp>
@@ -34,9 +33,6 @@ public:
     /// Reads the stamp. Throws errc::invalid_options, and changes no file, unless the options allow a start.
     [[nodiscard]] net::task<> check();
 
-    /// Waits until check() has succeeded, if the directory needs it.
-    [[nodiscard]] net::task<> until_checked();
-
     /// Stamps the directory, unless its stamp is valid. Call this once it is locked, and `members` has been restored.
     [[nodiscard]] net::task<> renew(const member_list* members);
 
@@ -61,7 +57,6 @@ private:
     const std::string cluster_;
     const copied_data on_copy_;
     const bool is_needed_;
-    net::event checked_;
     /// The name of the cluster in the stamp; empty if there is no intact stamp.
     std::string stamped_cluster_;
     bool is_copy_ = false;

@@ -52,12 +52,8 @@ readiness readiness_probe::check() {
     if (status.is_fenced) {
         found.reasons.push_back(unready_reason::fenced);
     }
-    if (const member_service* const members = node_.admin().members()) {
-        // A missing list needs no check: a new node keeps loading while an absent peer may have one.
-        const members_status list = members->status();
-        if (list.is_leaving || (list.number != 0 && !list.is_member)) {
-            found.reasons.push_back(unready_reason::not_member);
-        }
+    if (node_.admin().members()->status().is_leaving) {
+        found.reasons.push_back(unready_reason::not_member);
     }
     if (status.phase == codec::node_phase::stopping) {
         found.reasons.push_back(unready_reason::stopping);

@@ -7,7 +7,6 @@
 #include <phoenix/replication/health.hpp>
 
 #include "node/health_rules.hpp"
-#include "node/list_keeper.hpp"
 #include "node/node_impl.hpp"
 #include "node/service_host.hpp"
 #include "telemetry/metric_names.hpp"
@@ -326,7 +325,20 @@ private:
         } else if (status.phase == node_phase::loading) {
             report.problems.push_back({.text = obstacle.empty() ? "is loading" : "is loading: " + obstacle});
         } else if (!core_.others().knows_members()) {
-            report.problems.push_back({.text = "does not know the members yet"});
+            const std::string why = core_.identity().describe_founding();
+            report.problems.push_back(
+                {.text = "belongs to no cluster yet" +
+                         (why.empty() ? why : ", and " + why.substr(0, health_text_bytes_max))});
+        }
+        // The other side dials again within seconds, for as long as it runs.
+        const refusal_status* const twin = core_.sessions().find_refusal(close_reason::founded_apart);
+        if (twin != nullptr && core_.loop().wall_now() - twin->at < std::chrono::seconds(20)) {
+            report.problems.push_back(
+                {.area = health_area::links,
+                 .text = fmt::format(
+                     "meets another cluster of the same name at {}. Correct the peers' addresses; or, to "
+                     "make one cluster of the two, restart the nodes of one side empty",
+                     twin->address)});
         }
     }
 
@@ -367,17 +379,8 @@ private:
 
     [[nodiscard]] std::vector<member_report> list_members() const {
         std::vector<member_report> members;
-        if (const member_service* const managed = services_.members()) {
-            const members_status list = managed->status();
-            for (const members_status::member& each : list.members) {
-                members.push_back({each.node, each.address});
-            }
-        }
-        if (members.empty()) {
-            const std::vector<node_id>& electors = core_.others().members().electorate();
-            for (const node_id node : core_.others().members_and_self()) {
-                members.push_back({.node = node, .is_elector = std::ranges::binary_search(electors, node)});
-            }
+        for (const node_id node : core_.others().all_nodes()) {
+            members.push_back({.node = node, .is_elector = core_.others().members().is_member(node)});
         }
         return members;
     }
@@ -385,9 +388,12 @@ private:
     /// Groups and keyspaces are never closed. So if one is opened between two pages, entries repeat, but none is lost.
     [[gnu::cold]] [[nodiscard]] health_report with_page(std::size_t page, health_report report) const {
         const raft::raft_service& groups = services_.groups();
+        std::size_t listed = 0;
         for (const raft::tested_group& each :
              groups.tested_groups(page * groups_per_health_page, groups_per_health_page)) {
-            report.groups.push_back(group_report_of(each, groups.has_damaged_files()));
+            if (++listed; each.is_reported) {
+                report.groups.push_back(group_report_of(each, groups.has_damaged_files()));
+            }
         }
         std::size_t shards = 0;
         const auto add_shard = [&](const keyspace_options& space, std::uint32_t number, shard_status status) {
@@ -400,7 +406,7 @@ private:
         if (services_.visit_shards) {
             services_.visit_shards(page * shards_per_health_page, shards_per_health_page, add_shard);
         }
-        report.has_more = report.groups.size() == groups_per_health_page || shards == shards_per_health_page;
+        report.has_more = listed == groups_per_health_page || shards == shards_per_health_page;
         return report;
     }
 

@@ -217,7 +217,7 @@ private:
 
     // --- Members.
 
-    /// The latest Raft-managed list decides. Without one, a member is a node that any report lists.
+    /// The reports with the latest list decide.
     void list_members() {
         std::uint64_t latest = 0;
         for (const auto& [node, report] : reports_) {
@@ -305,7 +305,7 @@ private:
     }
 
     void judge_node(node_id node, const health_report& report) {
-        if (!has(ids_, node)) {
+        if (!has(ids_, node) || !known_.at(node).is_elector) {
             add(degraded, health_area::members, node,
                 fmt::format("node {} is not a member: it has left, or has not joined yet", node));
         }
@@ -322,6 +322,11 @@ private:
         electors.alive = keep_if(electors.all, [&](node_id node) { return is_open(node); });
         electors.fit = keep_if(electors.alive, [&](node_id node) { return can_write(node); });
         weigh(electors, "the cluster");
+        if (!electors.has_majority() && reports_.at(health_.asked).list_number != 0) {
+            add(down, health_area::members, node_id(),
+                fmt::format("the cluster has no majority: {} of its {} members serve", electors.alive.size(),
+                            electors.all.size()));
+        }
         const nodes open = keep_if(ids_, [&](node_id node) { return is_open(node); });
         for (const node_id node : open) {
             // A lone node needs its disk for the writes that arrive between the yes and the stop.

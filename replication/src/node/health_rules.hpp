@@ -30,7 +30,7 @@ struct member_report {
 
     node_id node = 0;
     std::string address = {};
-    /// See member_list::electorate().
+    /// False for a known node that is not on the member list.
     bool is_elector = true;
     /// True if the member has said that it stops, or if its machine refuses connections. So it is not just cut off.
     bool has_ended = false;

@@ -16,7 +16,7 @@ namespace {
 
 /// True if this node and its linked peers are a majority of the members and `opponent`, which need not be a member.
 [[nodiscard]] bool linked_members_outvote(const ack_exchange& acks, node_id opponent) {
-    std::vector<node_id> voters = acks.others().members().electorate();
+    std::vector<node_id> voters = acks.others().members().member_ids();
     std::erase(voters, opponent);
     const auto linked = std::ranges::count_if(voters, [&](node_id node) {
         return node == acks.others().members().self() ||
@@ -31,17 +31,8 @@ namespace {
 
 link_admission::link_admission(const context& node, const node_options& options)
     : loop_(node.loop), shard_(node.ordinary), list_(node.list), mesh_(node.sessions), restore_(node.restore),
-      source_(node.source), has_past_(node.has_past), shared_settings_(options.shared_settings),
+      identity_(node.identity), has_past_(node.has_past), shared_settings_(options.shared_settings),
       admits_restrictive_nodes_(options.admits_restrictive_nodes) {}
-
-void link_admission::join_origin(const cluster_origin& theirs, node_id node) {
-    const cluster_origin own = origin();
-    expect_same_origin(own, theirs, node);
-    // The peer's rows would come too late for a second handshake that is under way, whose cluster would list this node.
-    if (own.foundings.empty()) {
-        list_.merge({.node = self().node, .foundings = theirs.foundings});
-    }
-}
 
 std::vector<codec::data_format> link_admission::offered_formats() const {
     std::vector<codec::data_format> offered = list_.formats().offers();
@@ -72,7 +63,8 @@ codec::admission_terms link_admission::terms_for(node_id node, handshake::side s
     terms.first_incarnation = members.rows().at(self().node).first_incarnation;
     terms.receiver_ban = row != members.rows().end() ? row->second.ban : 0;
     const bool is_known = row != members.rows().end() && !row->second.types.empty();
-    const bool is_member = members.is_listed(node) && (is_known || !members.configured().empty());
+    const bool is_member =
+        members.is_known(node) && (is_known || (members.number() != 0 && members.is_member(node)));
     const bool is_dialer = side == handshake::side::dialer;
     const bool is_blank = members.rows().size() <= 1 && shard_.objects().size() == 0;
     // A starting node looks for its cluster at the addresses that it was given, if there are any.
@@ -81,6 +73,7 @@ codec::admission_terms link_admission::terms_for(node_id node, handshake::side s
                   (is_established() ? admission_terms::is_established : 0) |
                   (seeks_cluster ? admission_terms::seeks_cluster : 0);
     terms.flags |= terms.receiver_ban != 0 ? admission_terms::has_receiver_ban : 0;
+    terms.flags |= identity_.is_former() ? admission_terms::has_former_cluster : 0;
     restore_.describe(terms);
     if (admits_restrictive_nodes_) {
         return terms;
@@ -107,28 +100,6 @@ codec::admission_terms link_admission::terms_for(node_id node, handshake::side s
     return true;
 }
 
-bool link_admission::accept(const session_peer& peer) noexcept {
-    const bool takes_part = (peer.features & codec::feature::raft_member_list) != 0;
-    if (takes_part && peers_list_id_ == 0) {
-        peers_list_id_ = peer.origin.list_id;
-    }
-    mismatch_ends_ = {};
-    return source_ != nullptr && takes_part;
-}
-
-void link_admission::link_down(const session_peer& peer) noexcept {
-    const bool may_have_list = (peer.features & codec::feature::raft_member_list) != 0;
-    if (source_ == nullptr && may_have_list &&
-        mesh_.history_of(peer.replica.node).last_reason == close_reason::not_member) {
-        refused_by_ = peer.replica.node;
-    }
-}
-
-bool link_admission::is_node_held_back(node_id node) const noexcept {
-    const session* const found = held_back_.empty() ? nullptr : mesh_.find(node);
-    return found != nullptr && held_back_.contains(protocol_host::link_of(*found));
-}
-
 bool link_admission::has_weight(node_id refuser) const {
     // Newcomers do not know the members, so they cannot tell whether they are a majority.
     if (has_past_ && linked_members_outvote(shard_.progress(), refuser)) {
@@ -144,9 +115,6 @@ std::string link_admission::obstacle() const {
         if (has_weight(node)) {
             return fmt::format("its release is incompatible with that of node {}: {}", node, why);
         }
-    }
-    if (source_ == nullptr && refused_by_ != 0 && has_weight(refused_by_)) {
-        return fmt::format("node {} has refused it as a non-member", refused_by_);
     }
     return loop_.now() < mismatch_ends_ ? mismatch_ : std::string();
 }

@@ -7,6 +7,7 @@
 #include "cluster/list_rules.hpp"
 #include "raft/consensus/consensus.hpp"
 #include "raft/group/member_plan.hpp"
+#include "raft/group/member_watch.hpp"
 #include "transport/protocol_host.hpp"
 
 #include <fmt/format.h>
@@ -27,7 +28,7 @@ namespace {
     return group.core() != nullptr ? std::max(least, 3 * group.core()->election_timeout()) : least;
 }
 
-/// A recovered group skips at least this many numbers. The lost voters may have committed lists that the survivor has
+/// A new group skips at least this many numbers. The lost voters may have committed lists that the survivor has
 /// never seen, and no number may be used for two lists.
 constexpr std::uint64_t numbers_skipped = 1'000'000;
 
@@ -35,26 +36,11 @@ constexpr std::uint64_t numbers_skipped = 1'000'000;
 /// of years would stay in memory.
 constexpr std::size_t list_log_bytes = 64UL * 1024;
 
-[[nodiscard]] bool is_sole_voter(const raft::group_status& in) noexcept {
-    return in.members.voters.size() == 1 && !in.members.is_joint() && in.members.is_voter(in.self);
-}
-
 } // namespace
 
-codec::raft_member_list read_list(std::span<const std::byte> payload) {
-    const codec::frame aligned =
-        codec::frame::of(codec::raft_member_list::kind, codec::lane::control, payload);
-    try {
-        auto list = codec::decode<codec::raft_member_list>(aligned.payload(), {});
-        check_list(list);
-        return list;
-    } catch (const std::system_error& e) {
-        throw_error(errc::unreadable_data, e.what());
-    }
-}
-
-list_keeper::list_keeper(net::loop& owner, raft::raft_service& service, list_exchange& exchange)
-    : loop_(owner), exchange_(exchange), service_(service), options_(service.options()),
+list_keeper::list_keeper(net::loop& owner, raft::raft_service& service, list_exchange& exchange,
+                         std::vector<node_id> admitted)
+    : loop_(owner), exchange_(exchange), service_(service), admitted_(std::move(admitted)),
       group_(service.open(group_name, *this)) {
     group_.follow_members(0); // serve() does that, in step with the changes of the list
     service.limit_log(group_name, list_log_bytes);
@@ -99,9 +85,7 @@ void list_keeper::restore(crdt::byte_reader& in) {
 
 net::task<result<std::uint64_t>> list_keeper::commit(codec::raft_member_list next, net::nanoseconds timeout) {
     next.checksum = codec::checksum_of(next);
-    const codec::frame encoded = codec::encode(next);
-    std::vector<std::byte> command(encoded.payload().begin(), encoded.payload().end());
-    const result<raft::receipt> found = co_await group_.propose_if_leading(std::move(command), timeout);
+    const result<raft::receipt> found = co_await group_.propose_if_leading(write_list(next), timeout);
     if (!found) {
         co_return result<>(found);
     }
@@ -111,90 +95,89 @@ net::task<result<std::uint64_t>> list_keeper::commit(codec::raft_member_list nex
     co_return result<std::uint64_t>::ok(next.number);
 }
 
-// --- Bootstrapping and recovering.
+// --- Creating the group.
 
-net::task<result<std::uint64_t>> list_keeper::bootstrap(net::nanoseconds timeout) {
-    if (std::exchange(is_bootstrapping_, true)) {
-        co_return result<>::rejected(errc::busy, "this node is bootstrapping a list already");
-    }
-    const scope_exit guard([this] { is_bootstrapping_ = false; });
-    co_await service_.until_started(group_name, timeout);
-    co_await discard_lost_group(timeout);
-    std::string obstacle = exchange_.bootstrap_obstacle();
-    if (obstacle.empty()) {
-        // The group exists already if an earlier bootstrapping was interrupted.
-        if (status().members.voters.empty()) {
-            // All peers and members have said that they have no list. They may have the remains of a lost group.
-            co_await group_.force_bootstrap();
+bool list_keeper::lacks_group() const {
+    const raft::group_status now = status();
+    const auto may_remain = [&](const raft::member_id& voter) {
+        return !service_.has_other_disk(voter);
+    };
+    return group_.core() != nullptr &&
+           (now.members.cluster_id == 0 || now.members.cluster_id != exchange_.latest().group ||
+            !now.members.has_quorum(may_remain));
+}
+
+bool list_keeper::must_create_group() const {
+    const codec::raft_member_list& list = exchange_.current();
+    // A member with a disk comes first, and then the lowest id.
+    std::pair<bool, node_id> creator(true, 0);
+    for (const codec::list_row& each : list.rows) {
+        const codec::list_status* const status = exchange_.status_of(node_id(each.node));
+        if (!each.is_member()) {
+            continue;
         }
+        // An absent member may have a later list, or the rest of a majority.
+        if (status == nullptr || status->number != exchange_.latest().number || !status->lacks_group) {
+            return false;
+        }
+        if (!status->abstains && (creator.second == 0 || (status->can_vote && creator.first))) {
+            creator = {!status->can_vote, node_id(each.node)};
+        }
+    }
+    return creator.second == exchange_.self() && !exchange_.host().is_fenced();
+}
+
+net::task<result<std::uint64_t>> list_keeper::create_group(codec::raft_member_list next) {
+    const net::nanoseconds timeout = 5 * keeper_timeout(group_);
+    group_.prefer_cluster_id(0);
+    exchange_.set_lacks_group(false);
+    try {
+        co_await service_.until_started(group_name, timeout);
+        if (const raft::group_status now = status();
+            !now.members.voters.empty() || now.term != raft::term()) {
+            co_await group_.discard(timeout);
+        }
+        co_await group_.force_bootstrap();
         co_await or_throw(group_.catch_up(timeout));
-        obstacle = exchange_.bootstrap_obstacle();
+    } catch (const std::system_error& e) {
+        rethrow_if_canceled(e);
+        co_return result<>::rejected(e.code(), e.what());
     }
-    if (!obstacle.empty()) {
-        co_return result<>::rejected(errc::unavailable, obstacle);
+    if (next.number != exchange_.latest().number) {
+        co_return result<>::rejected(errc::conflict, "the list has changed meanwhile");
     }
-    co_return co_await commit_first(timeout);
-}
-
-net::task<> list_keeper::finish_bootstrap() {
-    const bool is_up_to_date = co_await attempt(or_throw(group_.catch_up(keeper_timeout(group_))));
-    if (is_up_to_date && exchange_.latest().number == 0) {
-        const result<std::uint64_t> made = co_await commit_first(keeper_timeout(group_));
-        if (!made.is_ok()) {
-            log_delay(made.reason, net::log_level::warning);
-        }
-    }
-}
-
-net::task<result<std::uint64_t>> list_keeper::commit_first(net::nanoseconds timeout) {
-    codec::raft_member_list first = exchange_.draft_first();
-    // The other initial members must keep their votes until they have sent their own rows.
-    for (const raft::member& each : status().members.all()) {
-        if (each.id.node != exchange_.self()) {
-            put_row(first, joining_row(first, {.node = each.id.node, .can_vote = true}));
-        }
-    }
-    if (first.rows.size() > list_rows_max || count_members(first) > list_members_max) {
-        co_return result<>::rejected(
-            errc::limit_exceeded,
-            fmt::format("expected at most {} members, and {} nodes with the former members", list_members_max,
-                        list_rows_max));
-    }
-    first.cluster_id = first.group = status().members.cluster_id;
-    first.number = 1;
-    co_return co_await commit(std::move(first), timeout);
-}
-
-net::task<> list_keeper::discard_lost_group(net::nanoseconds timeout) {
-    const raft::group_status now = status();
-    const bool has_data = !now.members.voters.empty() || now.term != raft::term();
-    if (!has_data || is_sole_voter(now) || !exchange_.bootstrap_obstacle().empty()) {
-        co_return;
-    }
-    // All members are linked. So if the group still has a majority, it answers, and supplies its list.
-    const bool is_alive = co_await attempt(or_throw(group_.catch_up(2 * keeper_timeout(group_))));
-    if (!is_alive && exchange_.bootstrap_obstacle().empty()) {
-        co_await group_.discard(timeout);
-    }
-}
-
-bool list_keeper::is_recovering() const {
-    const raft::group_status now = status();
-    return is_sole_voter(now) && (now.applied != now.last || committed_by_ == exchange_.latest().group);
-}
-
-net::task<result<std::uint64_t>> list_keeper::recover(net::nanoseconds timeout) {
-    // The group has a new cluster id already if an earlier recovery was interrupted.
-    if (!status().is_leader() || status().members.cluster_id == exchange_.latest().group) {
-        group_.recover();
-        group_.prefer_cluster_id(0);
-    }
-    co_await or_throw(group_.catch_up(timeout));
-    codec::raft_member_list next = exchange_.latest();
-    next.group = status().members.cluster_id;
     // The random cluster id keeps two survivors that both recover from choosing the same number.
+    const bool is_first = std::exchange(next.group, status().members.cluster_id) == 0;
     next.number = (next.number / numbers_skipped + 2 + next.group % 1'000'000) * numbers_skipped;
+    loop_.log(is_first ? net::log_level::debug : net::log_level::info, node_component, "member_group_created",
+              "this node has created the Raft group of the member list", {{"node", exchange_.self()}});
     co_return co_await commit(std::move(next), timeout);
+}
+
+net::task<result<std::uint64_t>> list_keeper::recover(std::optional<codec::list_row> removed,
+                                                      net::nanoseconds timeout) {
+    const net::semaphore::permit permit = co_await busy_.acquire();
+    // A recovery creates a second group. If the first one can still commit, the lists of one of them would be lost.
+    if (!lacks_group()) {
+        if (co_await group_.catch_up(timeout)) {
+            co_return result<>::rejected(errc::invalid_request,
+                                         "a majority of the voters answers, so the list needs no recovery");
+        }
+    }
+    codec::raft_member_list next = exchange_.latest();
+    if (removed && !is_applicable(next, *removed)) {
+        co_return result<>::rejected(errc::conflict, "the list has changed meanwhile");
+    }
+    if (removed) {
+        put_row(next, *removed);
+    }
+    if (!has_member(next, exchange_.self())) {
+        put_row(next, exchange_.own_row(next));
+    }
+    loop_.log(net::log_level::warning, node_component, "member_list_recovered",
+              "this node continues the member list as its only voter, at an operator's request",
+              {{"node", exchange_.self()}});
+    co_return co_await create_group(std::move(next));
 }
 
 // --- The leader.
@@ -211,35 +194,60 @@ bool list_keeper::has_pending_entries() const {
 
 bool list_keeper::can_vote(node_id node) const noexcept {
     const codec::list_row* const row = find_row(exchange_.latest(), node);
-    return row != nullptr && row->is_member() && row->can_vote;
+    const codec::list_status* const status = exchange_.status_of(node);
+    return row != nullptr && row->is_member() &&
+           (has_disk_voter(exchange_.latest()) ? row->can_vote : status == nullptr || !status->abstains);
 }
 
 std::optional<raft::member_change> list_keeper::next_change() {
-    raft::wanted_members wanted{.voters_max = options_.voters_max, .adds_learners = false};
+    raft::wanted_members wanted{.voters_max = service_.options().voters_max, .adds_learners = false};
     wanted.is_former = [this](node_id node) {
         return !can_vote(node);
     };
     for (const codec::list_row& each : exchange_.latest().rows) {
-        if (can_vote(node_id(each.node)) &&
-            (each.node == exchange_.self() || exchange_.list_at(node_id(each.node)))) {
+        if (can_vote(node_id(each.node)) && exchange_.list_at(node_id(each.node))) {
             wanted.linked.push_back({node_id(each.node)});
         }
     }
-    const std::vector<raft::member_change> changes = service_.plan_changes(group_name, std::move(wanted));
-    // A node that is off the list may stop at any time, so its removal comes first.
-    const auto removal = std::ranges::find_if(changes, [](const auto& each) { return !each.kind; });
-    if (removal != changes.end()) {
-        return *removal;
+    std::vector<raft::member_change> changes = service_.plan_changes(group_name, std::move(wanted));
+    // A node that is off the list may stop at any time, so its removal comes first. The leader needs a successor.
+    const auto rank = [this](const raft::member_change& each) {
+        return each.kind ? 1 : each.node != exchange_.self() ? 0 : 2;
+    };
+    const auto next = std::ranges::min_element(changes, {}, rank);
+    return next != changes.end() ? std::optional(*next) : std::nullopt;
+}
+
+void list_keeper::wake() noexcept {
+    polls_until_ = net::later(loop_.now(), 2 * raft::member_watch::patience);
+    is_due_.set();
+}
+
+net::task<> list_keeper::run() {
+    net::event_timer timer(loop_, is_due_);
+    for (;;) {
+        co_await is_due_.wait();
+        is_due_.reset();
+        if (exchange_.current().number != 0) {
+            const net::semaphore::permit permit = co_await busy_.acquire();
+            co_await serve();
+        }
+        timer.set(loop_.now() < polls_until_ ? net::later(loop_.now(), list_exchange::retry_interval)
+                                             : net::no_deadline);
     }
-    return changes.empty() ? std::nullopt : std::optional(changes.front());
 }
 
 net::task<> list_keeper::serve() {
-    if (options_.bootstrap_expect != 0 && exchange_.latest().number == 0 && status().is_leader()) {
-        co_await finish_bootstrap();
+    // This node may be left with another group: from a creation that failed, or from before a recovery.
+    group_.prefer_cluster_id(exchange_.latest().group);
+    exchange_.set_lacks_group(lacks_group());
+    if (must_create_group()) {
+        const result<std::uint64_t> made = co_await create_group(exchange_.latest());
+        if (!made) {
+            log_delay(made.reason, net::log_level::warning);
+        }
+        co_return wake();
     }
-    // This node may be left with another group: from a bootstrapping that failed, or from before a recovery.
-    group_.prefer_cluster_id(is_recovering() ? 0 : exchange_.latest().group);
     list_exchange::requests wanted = exchange_.take_requests();
     if (!leads() || (wanted.empty() && !next_change())) {
         co_return;
@@ -249,15 +257,22 @@ net::task<> list_keeper::serve() {
         co_return;
     }
     const bool is_leaving = take_own_removal(wanted);
-    co_await change_list(std::move(wanted));
-    const std::optional<raft::member_change> change = leads() ? next_change() : std::nullopt;
+    // The voters come first. A list that only this node has committed would be lost with it.
+    const std::optional<raft::member_change> change = next_change();
+    bool has_changed = false;
     if (change && !change->kind) {
-        co_await dismiss_voter(change->node);
+        has_changed = co_await dismiss_voter(change->node);
     } else if (change && !has_pending_entries()) {
         // A pending list may remove this node. The node would then stop, although the group needs its vote.
         // A timeout is normal here, since the node must first receive the group's state.
-        net::task<> request = service_.make_change(group_name, *change, keeper_timeout(group_));
-        co_await attempt(std::move(request), net::log_level::info);
+        has_changed = co_await attempt(service_.make_change(group_name, *change, keeper_timeout(group_)),
+                                       net::log_level::info);
+    }
+    if (has_changed) {
+        wake();
+    }
+    if (leads()) {
+        co_await change_list(std::move(wanted));
     }
     // The leader steps down only when its request is repeated. By then, it has served the requests of the others.
     // Otherwise, two leaving voters could pass the leadership back and forth forever.
@@ -268,7 +283,8 @@ net::task<> list_keeper::serve() {
 
 bool list_keeper::take_own_removal(list_exchange::requests& from) const {
     const auto own = from.find(exchange_.self());
-    if (own == from.end() || own->second.is_member() || !is_applicable(exchange_.latest(), own->second)) {
+    if (own == from.end() || own->second.row.is_member() ||
+        !is_applicable(exchange_.latest(), own->second.row)) {
         return false;
     }
     from.erase(own);
@@ -278,14 +294,18 @@ bool list_keeper::take_own_removal(list_exchange::requests& from) const {
 net::task<> list_keeper::change_list(list_exchange::requests wanted) {
     codec::raft_member_list next = exchange_.latest();
     bool has_changed = false;
-    for (const auto& [node, row] : wanted) {
-        bool is_ready = is_applicable(next, row);
-        if (is_ready && !row.is_member()) {
-            // A node may stop as soon as it is off the list. The group must not need its vote by then.
-            is_ready = co_await dismiss_voter(node);
+    bool is_new_generation = false;
+    for (const auto& [node, request] : wanted) {
+        bool is_ready = is_applicable(next, request.row);
+        if (is_ready && request.row.is_member() != has_member(next, node)) {
+            // Only the majorities of lists that differ in one member overlap. The other requests are repeated.
+            if (is_new_generation) {
+                continue;
+            }
+            is_ready = is_new_generation = co_await prepare_generation(request);
         }
         if (is_ready) {
-            put_row(next, row);
+            put_row(next, request.row);
             has_changed = true;
         }
     }
@@ -298,13 +318,42 @@ net::task<> list_keeper::change_list(list_exchange::requests wanted) {
     }
 }
 
+net::task<bool> list_keeper::prepare_generation(codec::list_request wanted) {
+    const node_id node(wanted.row.node);
+    const bool is_named = admitted_.empty() || std::ranges::contains(admitted_, node);
+    // An absent member could be one of a majority that has moved on by force, or of a list that is created again.
+    if (wanted.row.is_member() &&
+        (!is_named || !exchange_.absent_members().empty() || !exchange_.list_at(node) ||
+         exchange_.others().members().is_banned(node))) {
+        co_return false;
+    }
+    if (wanted.row.is_member() || !wanted.is_forced) {
+        if (generation_of(exchange_.current()) != generation_of(exchange_.latest())) {
+            co_return false;
+        }
+        // The next generation's majorities need not overlap those of the previous one.
+        const net::monotonic_time deadline = net::later(loop_.now(), 5 * keeper_timeout(group_));
+        const result<> spread = co_await exchange_.host().spread_writes(
+            other_members_with_data(exchange_.current(), 0), deadline);
+        if (!spread) {
+            log_delay(spread.reason, net::log_level::warning);
+            co_return false;
+        }
+    }
+    if (wanted.row.is_member()) {
+        co_return true;
+    }
+    // A node may stop as soon as it is off the list. The group must not need its vote by then.
+    co_return co_await dismiss_voter(node);
+}
+
 net::task<bool> list_keeper::dismiss_voter(node_id node) {
     if (node != exchange_.self()) {
         co_return co_await attempt(group_.remove_member(node, keeper_timeout(group_)));
     }
     // The next leader removes this node.
     for (const raft::member& each : status().members.voters) {
-        if (exchange_.list_at(each.id.node)) {
+        if (each.id.node != exchange_.self() && exchange_.list_at(each.id.node)) {
             node = each.id.node;
         }
     }

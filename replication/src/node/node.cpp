@@ -43,6 +43,10 @@ namespace {
     co_return result<net::nanoseconds>::ok(timeout - std::min(timeout, core->loop().now() - began));
 }
 
+[[nodiscard]] net::task<result<acknowledgements>> reject_barrier(result<> refusal) {
+    co_return refusal;
+}
+
 template <class Call>
 [[nodiscard]] std::invoke_result_t<Call, net::nanoseconds>
 call_after_reading(detail::node_impl* core, net::nanoseconds timeout, Call call) {
@@ -100,6 +104,11 @@ net::task<result<acknowledgements>> acknowledge_writes(node* owner, std::uint64_
     write_mark mark = owner->mark();
     mark.type = type;
     return writes.write_barrier(mark, level_or_local(options), options.timeout);
+}
+
+result<> expect_members(node* owner, const call_options& options) {
+    PHOENIX_ASSERT(owner != nullptr, "a write with a level needs a handle from node::open()");
+    return node_access::impl(*owner).expect_members(level_or_local(options));
 }
 
 void close_batch(node* owner) {
@@ -275,11 +284,17 @@ write_mark node::mark() {
 
 net::task<result<acknowledgements>> node::until_acknowledged(write_mark mark, const call_options& options) {
     const consistency_level wanted = node_barrier_level(options, "awaiting acknowledgements");
+    if (result<> allowed = impl_->expect_members(wanted); !allowed) {
+        return reject_barrier(std::move(allowed));
+    }
     return impl_->data().writes().until_acknowledged(mark, wanted, options.timeout);
 }
 
 net::task<result<acknowledgements>> node::write_barrier(const call_options& options) {
     const consistency_level wanted = node_barrier_level(options, "a write barrier");
+    if (result<> allowed = impl_->expect_members(wanted); !allowed) {
+        return reject_barrier(std::move(allowed));
+    }
     return once_read(*impl_, options.timeout, [this, wanted](net::nanoseconds left) {
         return impl_->data().writes().write_barrier(mark(), wanted, left);
     });
@@ -287,6 +302,9 @@ net::task<result<acknowledgements>> node::write_barrier(const call_options& opti
 
 net::task<result<acknowledgements>> node::read_barrier(const call_options& options) {
     const consistency_level wanted = node_barrier_level(options, "a read barrier");
+    if (result<> allowed = impl_->expect_members(wanted); !allowed) {
+        return reject_barrier(std::move(allowed));
+    }
     return once_read(*impl_, options.timeout, [this, wanted](net::nanoseconds left) {
         return impl_->data().reads().read_barrier(wanted, left);
     });

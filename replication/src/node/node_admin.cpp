@@ -4,6 +4,8 @@
 #include "node/node_impl.hpp"
 #include "node/service_host.hpp"
 
+#include <fmt/format.h>
+
 #include <utility>
 
 namespace phoenix::replication {
@@ -50,12 +52,16 @@ void node_admin::replace_credentials(const net::tls_credentials& credentials) {
 }
 
 member_service* node_admin::members() noexcept {
-    return node_.services_->members();
+    return &node_.services_->members();
 }
 
 net::task<result<>> node_admin::remove_member(node_id node, departure kind, net::nanoseconds timeout,
                                               removal_mode mode) {
-    return node_.impl_->remove_member({node, kind, mode}, timeout);
+    if (const member_list& known = node_.impl_->others().members();
+        known.is_banned(node) && !known.is_known(node)) {
+        co_return result<>::rejected(errc::invalid_request, fmt::format("node {} was removed already", node));
+    }
+    co_return result<>(co_await members()->remove(node, kind, timeout, mode));
 }
 
 net::task<result<>> node_admin::finalize_upgrade(net::nanoseconds timeout) {
@@ -88,7 +94,7 @@ bool node_admin::is_banned() const noexcept {
 }
 
 bool node_admin::is_fenced() const noexcept {
-    return node_.impl_->is_fenced() && !is_banned() && !node_.impl_->is_outdated();
+    return node_.impl_->is_fenced() && !node_.impl_->stays_out();
 }
 
 bool node_admin::is_suspected(node_id node) const noexcept {

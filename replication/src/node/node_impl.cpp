@@ -77,9 +77,8 @@ namespace {
 [[gnu::cold]] node_impl::node_impl(net::loop& owner, type_registry types, const node_options& options)
     : loop_(owner), cluster_(validated(options).cluster),
       zone_(options.zone.empty() ? 0 : crdt::bytes_hash(options.zone) | 1U), types_(std::move(types)),
-      list_(options.id, options.members),
-      members_(list_, options.tuning.delta.frames, options.tuning.delta.acks.nodes_max,
-               [this] { members_changed(); }),
+      list_(options.id), members_(list_, options.tuning.delta.frames, options.tuning.delta.acks.nodes_max,
+                                  [this] { members_changed(); }),
       clocks_(options.tuning.delta.frames, owner.now(),
               {std::bind_front(wall_us, std::ref(owner)),
                std::bind_front(&peer_directory::named_nodes, &peers_),
@@ -98,9 +97,10 @@ namespace {
       restore_({owner, shard_, placed_, backups_, list_.formats(), log_.get(), work_}, options),
       shard_defaults_(shard_settings_of(options)),
       mesh_(owner, handshake_of(options, types_, self()), session_options_of(options), *this),
-      admission_({owner, shard_, list_, mesh_, restore_, source_, has_past_}, options),
-      peers_(shard_, members_, mesh_, admission_, options), detector_(options.tuning.session.ping_interval),
-      protocols_(owner, options.id), memory_(memory_shares_of(options)),
+      peers_(shard_, members_, mesh_), identity_(owner, list_, peers_, options),
+      admission_({owner, shard_, list_, mesh_, restore_, identity_, has_past_}, options),
+      detector_(options.tuning.session.ping_interval), protocols_(owner, options.id),
+      memory_(memory_shares_of(options)),
       upgrades_(owner, list_, shard_, placed_, log_.get(), *this, options.finalizes_upgrades) {
     shard_.objects().set_unread(shard_.has_disk());
     declare_types(formats(), types_);
@@ -114,7 +114,8 @@ namespace {
     members_.set_incarnation_check(std::bind_front(&ack_guard::check_incarnation, &shard_.guard()));
     add(members_);
     protocols_.set_preamble(std::bind_front(&member_exchange::send_withheld, &members_));
-    // Added before the shard, so that a peer's time arrives before the ack that ends loading.
+    // Added before the shard, so that a peer's generation and its time arrive before its acks.
+    add(identity_.lists());
     add(clocks_);
     for (protocol* const each : shard_.protocols()) {
         add(*each);
@@ -211,7 +212,7 @@ net::task<> node_impl::run() {
             directory_read_();
         }
         reading_ended_.set();
-    } else if (restore_.needs_files()) {
+    } else if (restore_.needs_files() || identity_.file().is_kept()) {
         co_await net::shielded(prepare_restore(), stop_requested_);
     }
     // The writers in a backup must count as ended, even if they had this node's id and a faster clock.
@@ -222,9 +223,7 @@ net::task<> node_impl::run() {
     if (list_.rows().at(self().node).first_incarnation == 0 || (stamp_.is_copy() && stamp_.separated())) {
         members_.merge({.node = self().node, .first_incarnation = self().incarnation});
     }
-    if (!is_non_member_) {
-        shard_.life().begin();
-    }
+    shard_.life().begin();
     loop_.log(net::log_level::debug, node_component, "loading", "catching up with the peers",
               {{"node", self().node}, {"incarnation", self().incarnation}});
     // Triggers the first tick(), which starts the loading timeout. Without peers, nothing else would trigger a tick.
@@ -257,7 +256,8 @@ net::task<> node_impl::interrupt_preparation() {
 }
 
 net::task<> node_impl::prepare_restore() {
-    co_await net::when_any(restore_.prepare(), interrupt_preparation());
+    co_await net::when_any(net::when_all(restore_.prepare(), identity_.restore(false)),
+                           interrupt_preparation());
 }
 
 net::task<> node_impl::recover() {
@@ -295,10 +295,13 @@ net::task<> node_impl::recover() {
     if (highest >= self().incarnation) {
         incarnations_.overtake(highest);
     }
-    shard_.life().set_has_data(shard_.disk()->is_filled());
-    has_past_ = list_.rows().size() > 1 || (highest != 0 && highest != self().incarnation);
-    if (has_past_) {
-        shard_.await_unknown_nodes([this] { return peers_.named_nodes(); });
+    const bool has_run = list_.rows().size() > 1 || (highest != 0 && highest != self().incarnation);
+    co_await identity_.restore(has_run);
+    // The writes of a node that has only run alone are no evidence of what its cluster has.
+    has_past_ = has_run && identity_.has_belonged();
+    shard_.life().set_has_data(shard_.disk()->is_filled() && identity_.has_belonged());
+    if (!identity_.has_belonged()) {
+        shard_.disk()->withhold_filled();
     }
 }
 
@@ -335,6 +338,7 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
         children.spawn(self->drop_rollback_mark());
     }
     children.spawn(self->rpc_.service()->run());
+    children.spawn(self->identity_.run());
     children.spawn(self->run_mesh());
     children.spawn(self->upgrades_.run());
     children.spawn(self->restore_.run());
@@ -354,7 +358,7 @@ net::task<> node_impl::hand_over() {
     if (parts_.rooms != nullptr) {
         parts_.rooms->stop();
     }
-    const bool has_left = is_non_member_ && source_->has_handed_over();
+    const bool has_left = identity_.lists().has_left();
     if (!has_left && !bans_.stays_out()) {
         co_await shard_.until_handed_over();
     }
@@ -383,12 +387,7 @@ net::task<> node_impl::hand_over() {
 
 net::task<> node_impl::run_mesh() {
     // A handshake without the id of the saved list would let a node of another cluster in.
-    if (source_ != nullptr) {
-        co_await has_read_list_.wait();
-    }
-    if (before_linking_) {
-        co_await before_linking_();
-    }
+    co_await has_read_list_.wait();
     co_await mesh_.run();
 }
 
@@ -442,10 +441,10 @@ void node_impl::tick() {
     const bool has_progress = includes(found, news::progress);
     if (has_progress &&
         (std::exchange(have_targets_changed_, false) || (list_.is_outdated() && !bans_.stays_out()))) {
-        peers_.mark_named_members();
         bans_.enforce();
         peers_.update_routes(bans_.stays_out());
         review_.members_changed();
+        identity_.peers_changed();
     }
     if (includes(found, shard_news)) {
         if (log_) {
@@ -483,7 +482,6 @@ void node_impl::check() const noexcept {
                    "a node ticks only after reading its directory");
     PHOENIX_ASSERT(!bans_.stays_out() || (shard_.is_fenced() && shard_.objects().is_frozen()),
                    "a banned node neither writes nor serves", self().node);
-    PHOENIX_ASSERT(!is_non_member_ || source_ != nullptr, "only a Raft-managed list can leave a node out");
 }
 
 close_reason node_impl::close_reason_for(const session& which, const protocol_output::failed_link& failed) {
@@ -519,7 +517,7 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
         if (loop_.log_messages().enabled(net::log_level::trace)) {
             trace(from, frame);
         }
-        protocols_.receive(loop_.now(), from, frame, admission_.is_held_back(protocol_host::link_of(from)));
+        protocols_.receive(loop_.now(), from, frame);
         if (is_part(frame.kind()) && loop_.buggify("replication.breaks_between_parts")) {
             net::throw_error(net::make_error(ECONNRESET), "the simulation breaks the connection here");
         }
@@ -531,9 +529,6 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
         throw;
     }
     shard_.frame_received(protocol_host::link_of(from), from.peer().replica, frame.kind());
-    if (frame.kind() == codec::frame_kind::ack) {
-        admission_.ack_received(from.peer().replica.node);
-    }
     if (shard_.take_yield_request()) [[unlikely]] {
         from.yield_after_frame();
     }
@@ -584,17 +579,15 @@ void node_impl::session_up(session& added) {
         protocols_.link_up(loop_.now(), added);
         return;
     }
-    // This node may have got a list during the handshake.
-    expect_same_origin(origin(), added.peer().origin, added.peer().replica.node);
+    if (added.peer().cluster_id != cluster_id()) {
+        throw handshake_refused(close_reason::replaced,
+                                "this node has joined a cluster during the handshake");
+    }
     restore_.admit(added.peer());
     bans_.admit(added.peer());
-    const bool waits = admission_.accept(added.peer());
-    protocols_.link_up(loop_.now(), added, waits);
+    admission_.accept();
+    protocols_.link_up(loop_.now(), added);
     try {
-        if (waits) {
-            admission_.hold_back(protocol_host::link_of(added));
-            return work_.set();
-        }
         shard_.life().link_up(added.peer().replica.node);
         detector_.link_up(loop_.now(), added.peer().replica);
     } catch (...) {
@@ -607,11 +600,10 @@ void node_impl::session_up(session& added) {
 
 void node_impl::session_down(session& gone, const std::string& why) noexcept {
     peers_.invalidate();
-    if (!admission_.release(protocol_host::link_of(gone)) && !gone.peer().is_admin_client()) {
+    if (!gone.peer().is_admin_client()) {
         record_peer(gone.peer().replica, false, why);
         detector_.link_down(loop_.now(), gone.peer().replica);
     }
-    admission_.link_down(gone.peer());
     shard_.life().link_down(protocol_host::link_of(gone));
     protocols_.link_down(loop_.now(), gone);
     work_.set();
@@ -630,12 +622,30 @@ std::uint64_t node_impl::kept_time() const {
     return shard_.progress().has_opened() ? cluster_time() : 0;
 }
 
-// --- The Raft-managed member list.
+// --- The cluster and its members.
 
-void node_impl::set_source(member_source& source) {
-    source_ = &source;
-    is_non_member_ = true;
-    mesh_.announce_feature(codec::feature::raft_member_list);
+net::task<> node_impl::join_cluster(const session_peer* peer) {
+    restore_.admit(*peer); // a node that restores a backup must not take the id of a cluster that refuses it
+    co_await identity_.join(peer);
+}
+
+result<> node_impl::expect_members(const consistency_level& wanted) const {
+    if (list_.number() != 0 || !wanted.depends_on_members() || !shard_.progress().has_opened()) [[likely]] {
+        return {};
+    }
+    const std::string why = identity_.describe_founding();
+    return result<>::rejected(errc::not_ready,
+                              "this node has no members to count: it belongs to no cluster yet" +
+                                  (why.empty() ? why : ", and " + why));
+}
+
+net::task<result<>> node_impl::spread_writes(std::vector<node_id> with_disks, net::monotonic_time deadline) {
+    result<acknowledgements> step =
+        co_await shard_.reads().read_barrier(consistency_level::majority, deadline - loop_.now());
+    if (step) {
+        step = co_await shard_.writes().until_spread(std::move(with_disks), deadline);
+    }
+    co_return result<>(step);
 }
 
 net::task<result<std::uint64_t>> node_impl::check_departure(std::shared_ptr<const departure_plan> plan,
@@ -644,52 +654,36 @@ net::task<result<std::uint64_t>> node_impl::check_departure(std::shared_ptr<cons
 }
 
 void node_impl::adopt(const codec::raft_member_list& list) {
+    const bool has_run_without = has_read_list_.is_set() && list_.number() == 0;
     has_read_list_.set();
-    if (list.number != 0) {
-        list_.adopt(list);
-        placed_.holders().adopt(list);
-        // The members have closed the incarnations of a node that has left, so its old data must not return.
-        const codec::list_row* const own = find_row(list, self().node);
-        if (own != nullptr && !source_->has_handed_over() &&
-            own->left_in >= list_.rows().at(self().node).first_incarnation) {
-            if (has_past_) {
-                list_.merge({.node = self().node, .ban = own->left_in});
-            } else if (own->left_in < self().incarnation) {
-                // This process began empty. Its data only seems older because its clock was behind, but a restart
-                // before it has joined could no longer tell, and would ban it.
-                members_.merge({.node = self().node, .first_incarnation = own->left_in + 1});
-            }
-        }
-        members_changed();
-        bans_.enforce(); // at once, since a banned node must not ask to join again
-    }
-    const bool was_non_member = std::exchange(is_non_member_, !list_.is_listed(self().node));
-    if (was_non_member == is_non_member_ || shard_.is_stopping()) {
+    if (list.number == 0) {
         return;
     }
-    if (is_non_member_) {
-        shard_.suspend();
-    } else {
-        shard_.life().begin();
+    list_.adopt(list);
+    placed_.holders().adopt(list);
+    if (has_run_without) {
+        enter_cluster();
     }
-    work_.set();
+    members_changed();
 }
 
-void node_impl::open_link(link_id link) {
-    session* const opened = protocols_.find(link);
-    PHOENIX_ASSERT(opened != nullptr && admission_.is_held_back(link),
-                   "only a link that is held back is opened", link);
-    protocols_.open(loop_.now(), *opened);
-    shard_.life().link_up(opened->peer().replica.node);
-    detector_.link_up(loop_.now(), opened->peer().replica);
-    admission_.release(link);
-    record_peer(opened->peer().replica, true, {});
-    work_.set();
-}
-
-void node_impl::close_link(link_id link, const std::string& why) {
-    if (session* const closed = protocols_.find(link)) {
-        mesh_.close(*closed, close_reason::not_member, why);
+void node_impl::enter_cluster() {
+    // The peers have no id, and get one only in a handshake.
+    for (session* const each : mesh_.all()) {
+        if (!each->peer().is_admin_client()) {
+            mesh_.close(*each, close_reason::replaced, "this node has joined a cluster");
+        }
+    }
+    // The data that this node has loaded so far need not be the cluster's. Only a founder knows that there is no other.
+    const bool has_all = identity_.is_founder() && (!shard_.is_loading() || list_.member_ids().size() == 1);
+    if (!has_all && !shard_.is_stopping() && !bans_.stays_out()) {
+        shard_.suspend();
+        shard_.life().set_has_data(has_past_ && shard_.life().has_data());
+        shard_.life().begin();
+        review_.restart();
+    }
+    if (shard_.has_disk()) {
+        shard_.disk()->confirm_filled();
     }
 }
 

@@ -13,10 +13,11 @@
 #include "base/pacing.hpp"
 #include "base/tick_agenda.hpp"
 #include "cluster/failure_detector.hpp"
-#include "cluster/member_source.hpp"
+#include "cluster/member_host.hpp"
 #include "keyspace/shard_settings.hpp"
 #include "node/backup/restoration.hpp"
 #include "node/ban_keeper.hpp"
+#include "node/cluster_identity.hpp"
 #include "node/copy_review.hpp"
 #include "node/departure_check.hpp"
 #include "node/directory_stamp.hpp"
@@ -69,19 +70,18 @@ public:
     /// Sets a task that runs from the moment when the services are cancelled until the links close.
     void run_while_stopping(std::function<net::task<>()> start) { while_stopping_ = std::move(start); }
 
-    /// Sets a function whose task ends before the node makes its first handshake.
-    void run_before_linking(std::function<net::task<>()> start) { before_linking_ = std::move(start); }
-
     /// Sets a function that is called once the directory is read, before any task that waits for that resumes.
     void on_directory_read(std::function<void()> callback) { directory_read_ = std::move(callback); }
 
     [[nodiscard]] net::loop& loop() noexcept { return loop_; }
 
-    [[nodiscard]] net::task<result<>> remove_member(departure_plan wanted, net::nanoseconds timeout) {
-        return bans_.remove_member(std::move(wanted), timeout);
+    [[nodiscard]] cluster_identity& identity() noexcept { return identity_; }
+
+    [[nodiscard]] bool is_banned() const noexcept {
+        return bans_.stays_out() && !is_outdated() && !bans_.has_left();
     }
 
-    [[nodiscard]] bool is_banned() const noexcept { return bans_.stays_out() && !is_outdated(); }
+    [[nodiscard]] bool stays_out() const noexcept { return bans_.stays_out(); }
 
     /// True if this node has missed a closing. It then stays out like a banned one.
     [[nodiscard]] bool is_outdated() const noexcept { return list_.is_outdated(); }
@@ -93,7 +93,7 @@ public:
 
     /// True for a cluster of one node without a disk, whose data is meant to end with its process.
     [[nodiscard]] bool is_transient() const {
-        return !log_ && others().other_members().empty() && !expects_peers();
+        return !log_ && others().other_nodes().empty() && !peers_.expects_peers();
     }
 
     /// See stop_result() in health.hpp.
@@ -112,11 +112,12 @@ public:
     [[nodiscard]] net::task<> until_directory_read();
     [[nodiscard]] std::string describe_loading() const;
 
+    /// Rejects a level that counts the members if this node has opened without a cluster.
+    [[nodiscard]] result<> expect_members(const consistency_level& wanted) const override;
+
     [[nodiscard]] backup_catalog& backups() noexcept { return backups_; }
 
     [[nodiscard]] restoration& restore() noexcept { return restore_; }
-
-    [[nodiscard]] directory_stamp& stamp() noexcept { return stamp_; }
 
     /// Sets the function that gets separation::former_disk before the first tick, if the directory was ever separated.
     void on_separated(std::function<void(std::uint64_t)> callback) { separated_ = std::move(callback); }
@@ -174,7 +175,7 @@ private:
     /// Carries out accept_rollback().
     [[nodiscard]] net::task<> take_rollback_mark();
     [[nodiscard]] net::task<> drop_rollback_mark();
-    /// Verifies the backup of a node without a directory.
+    /// Verifies the backup of a node without a directory, and reads its member list.
     [[nodiscard]] net::task<> prepare_restore();
     /// Throws when the node is stopped, unless it has accepted writes, which it must live to hand over.
     [[nodiscard]] net::task<> interrupt_preparation();
@@ -194,6 +195,8 @@ private:
     /// Returns the settings for the shards of keyspaces.
     [[nodiscard]] shard_settings shard_settings_of(const node_options& options);
     void members_changed();
+    /// Follows the first list of a node that has run without one.
+    void enter_cluster();
     void write_metrics(telemetry::metric_writer& out);
 
     // --- mesh_handler
@@ -226,16 +229,19 @@ private:
         }
     }
 
-    [[nodiscard]] cluster_origin origin() const override { return admission_.origin(); }
+    [[nodiscard]] std::uint64_t cluster_id() const override { return identity_.cluster_id(); }
 
-    void join_origin(const cluster_origin& theirs, node_id node) override {
-        admission_.join_origin(theirs, node);
+    [[nodiscard]] std::shared_ptr<void> introduce(node_id node, std::uint64_t theirs,
+                                                  codec::welcome& greeting) override {
+        return identity_.introduce(node, theirs, greeting);
     }
+
+    [[nodiscard]] net::task<> join_cluster(const session_peer* peer) override;
 
     [[nodiscard]] std::uint64_t kept_time() const override;
 
     [[nodiscard]] codec::admission_terms terms_for(node_id node, handshake::side side) const override {
-        return admission_.terms_for(node, side, expects_peers());
+        return admission_.terms_for(node, side, peers_.expects_peers());
     }
 
     [[nodiscard]] std::vector<codec::data_format> offered_formats() const override {
@@ -255,8 +261,6 @@ private:
                                                                    net::monotonic_time deadline) override;
 
     void adopt(const codec::raft_member_list& list) override;
-    void open_link(link_id link) override;
-    void close_link(link_id link, const std::string& why) override;
 
     [[nodiscard]] std::optional<batch_vector> refuse_writes() override { return shard_.refuse_writes(); }
 
@@ -277,24 +281,28 @@ private:
 
     [[nodiscard]] std::optional<std::string> address() const override { return mesh_.address(); }
 
-    bool dial(const std::string& address) override { return mesh_.dial(address); }
+    void describe_dialling(node_id peer, codec::list_status& into) const override {
+        peers_.describe_dialling(peer, into);
+    }
 
-    bool stop_dialling(std::string_view address) override { return mesh_.stop_dialling(address); }
+    void add_own_name(const std::string& name) override { mesh_.add_own_name(name); }
 
-    void add_founding(std::uint64_t group, std::uint64_t cluster_id) override {
-        list_.add_founding({group, cluster_id});
-        work_.set();
+    void allow_lone_founding() override { identity_.allow_lone_founding(); }
+
+    [[nodiscard]] net::task<result<>> spread_writes(std::vector<node_id> with_disks,
+                                                    net::monotonic_time deadline) override;
+
+    [[nodiscard]] net::task<result<>> forget(departure_plan plan, net::nanoseconds timeout) override {
+        return bans_.forget(plan, timeout);
     }
 
     [[nodiscard]] std::string missing_peers() const override { return describe_missing(mesh_.targets()); }
 
     void announce_feature(std::uint64_t feature) noexcept override { mesh_.announce_feature(feature); }
 
-    void set_source(member_source& source) override;
-
     // --- client_host
     [[nodiscard]] bool can_serve_clients() const noexcept override {
-        return shard_.is_current() && !is_non_member_ && !restore_.is_pending();
+        return shard_.is_current() && !restore_.is_pending();
     }
 
     [[nodiscard]] level_check watch_level(const object_type& type, consistency_level wanted) override {
@@ -314,9 +322,9 @@ private:
     // --- shard_host
     [[nodiscard]] named_peers expected_peers() const override { return peers_.expected_peers(); }
 
-    [[nodiscard]] std::string unheard_peers() const override { return peers_.unheard_peers(); }
+    [[nodiscard]] founding_stage founding() const override { return identity_.founding(); }
 
-    [[nodiscard]] bool expects_peers() const override { return peers_.expects_peers(); }
+    [[nodiscard]] std::string describe_founding() const override { return identity_.describe_founding(); }
 
     [[nodiscard]] std::string loading_obstacle() const override;
 
@@ -330,10 +338,8 @@ private:
     const std::string cluster_;
     /// See codec::member_zone::id.
     const std::uint64_t zone_;
-    /// True if the disk had members or changes of an earlier process.
+    /// True if the disk had members or changes of an earlier process in a cluster.
     bool has_past_ = false;
-    /// Null unless the member list is Raft-managed.
-    member_source* source_ = nullptr;
     type_registry types_;
     tick_agenda work_;
     member_list list_;
@@ -354,8 +360,9 @@ private:
     /// Empty without recording_options::path.
     std::optional<frame_recorder> recorder_;
     mesh mesh_;
-    link_admission admission_;
     peer_directory peers_;
+    cluster_identity identity_;
+    link_admission admission_;
     failure_detector detector_;
     const node_internals internals_{others(), detector_, shard_defaults_, *this};
     optional_parts parts_;
@@ -380,7 +387,6 @@ private:
     net::monotonic_time tick_due_ = net::no_deadline;
     net::event stop_requested_;
     std::function<net::task<>()> while_stopping_;
-    std::function<net::task<>()> before_linking_;
     std::function<void()> directory_read_;
     /// The scope of serve(); valid during each tick.
     net::scope* tasks_ = nullptr;
@@ -395,12 +401,10 @@ private:
                                      }};
     copy_review review_{shard_, members_, work_, has_past_};
     ban_keeper bans_{{loop_, shard_, members_, mesh_, incarnations_, review_, departures_, has_past_,
-                      [this] { return source_ != nullptr && source_->has_handed_over(); }}};
+                      [this] { return identity_.lists().has_handed_over(); }}};
     bool has_rollback_mark_ = false;
-    /// Set once `source_` has supplied the list from the disk, or has found none.
+    /// Set once the list from the disk is adopted, or there is none.
     net::event has_read_list_;
-    /// True until `source_` has supplied a list, and while that list does not contain this node.
-    bool is_non_member_ = false;
     bool have_targets_changed_ = false;
     bool is_running_ = false;
     bool has_lost_writes_ = false;

@@ -14,21 +14,12 @@ const std::vector<target_status>& peer_directory::targets() const {
     return *targets_;
 }
 
-void peer_directory::mark_named_members() {
-    const auto& rows = list_.rows();
-    for (const target_status& each : targets()) {
-        if (const auto row = rows.find(each.node); row != rows.end() && !row->second.is_named) {
-            members_.merge({.node = each.node, .is_named = true});
-        }
-    }
-}
-
 void peer_directory::update_routes(bool stays_out) {
     members_.merge(
         {.node = self().node, .incarnation = self().incarnation, .address = mesh_.address().value_or("")});
     std::map<node_id, std::string> addresses;
     for (const auto& [node, row] : list_.rows()) {
-        if (node != self().node && list_.is_listed(node) && !row.is_banned() && !stays_out) {
+        if (node != self().node && list_.is_known(node) && !row.is_banned() && !stays_out) {
             addresses.emplace_hint(addresses.end(), node, row.address);
         }
     }
@@ -57,41 +48,40 @@ named_peers peer_directory::expected_peers() const {
     named.reserve(targets().size());
     for (const target_status& each : targets()) {
         if (!each.is_self && !each.is_spare) {
-            named.push_back({each.node, each.is_linked && !admission_.is_node_held_back(each.node)});
+            named.push_back({each.node, each.is_linked});
         }
     }
     return named;
 }
 
-std::string peer_directory::unheard_peers() const {
+std::string peer_directory::silent_peers() const {
     // The text is made at each tick, and is part of error replies.
     constexpr std::size_t shown_max = 5;
     std::string text;
     std::size_t count = 0;
     for (const target_status& each : targets()) {
-        if ((each.is_missing() || admission_.is_node_held_back(each.node)) && ++count <= shown_max) {
-            const std::string why =
-                each.is_linked ? "one of the two nodes is not a member yet" : each.failure;
+        if (each.is_missing() && ++count <= shown_max) {
+            const std::string& why = each.failure;
             text += (count > 1 ? ", " : "") + each.text() + (why.empty() ? "" : " (" + why + ")");
         }
     }
     if (count > 0) {
         return count > shown_max ? fmt::format("{} and {} more", text, count - shown_max) : text;
     }
-    // A seed names no peers, and DNS may know only some of them so far. The ids of the members then show who is missing.
-    std::vector<node_id> members = list_.configured();
-    for (node_id node = 1; list_.number() == 0 && node <= initial_members_; ++node) {
-        members.push_back(node);
-    }
-    std::erase_if(members, [this](node_id node) {
-        const auto row = list_.rows().find(node);
-        return node == self().node || (row != list_.rows().end() && row->second.incarnation != 0);
-    });
-    if (!members.empty()) {
-        return describe_nodes(members) + " (expected as a member, but not heard of)";
-    }
     return shard_.progress().links().empty() && expects_peers() ? "the peers whose addresses lead back to it"
                                                                 : "";
+}
+
+void peer_directory::describe_dialling(node_id peer, codec::list_status& into) const {
+    const auto reached = std::ranges::find_if(
+        targets(), [peer](const target_status& each) { return each.node == peer && each.is_linked; });
+    if (reached != targets().end()) {
+        constexpr std::size_t bytes_max = codec::limits().name_bytes_max;
+        into.dialled_address = reached->address.substr(0, bytes_max);
+        into.dialled_name = std::ranges::count(targets(), reached->name, &target_status::name) == 1
+                                ? reached->name.substr(0, bytes_max)
+                                : "";
+    }
 }
 
 bool peer_directory::expects_peers() const {

@@ -186,7 +186,7 @@ result<> rights_exchange::describe_timeout(const request& wanted, std::set<node_
         text += fmt::format(", {} with {}", each.amount, to_string(each.holder));
     }
     shard& data = *shard_of(*wanted.type, wanted.key);
-    for (const node_id node : data.others().other_members()) {
+    for (const node_id node : data.others().other_nodes()) {
         const auto call = wanted.calls.find(node);
         if (!calls_.link_to(node) || (call != wanted.calls.end() && !call->second.was_reached)) {
             unreachable.insert(node);

@@ -23,21 +23,14 @@ namespace phoenix::replication::detail {
 namespace {
 
 [[nodiscard]] raft::service_settings raft_settings_of(const node_options& options) {
-    raft::service_settings settings{service_options_of(options), options.bootstrap_expect,
-                                    options.bootstrap_delay};
+    raft::service_settings settings{service_options_of(options), options.bootstrap_expect};
     settings.has_full_frames = options.tuning.delta.frames.frame_bytes_max >= codec::limits().frame_bytes_max;
     settings.parent = options.directory;
-    settings.list_group = options.raft_members ? list_keeper::group_name : "";
+    settings.list_group = list_keeper::group_name;
     if (settings.directory.empty() && !options.directory.empty()) {
         settings.directory = options.directory + "/raft";
     }
     return settings;
-}
-
-/// The member service reads and writes a file of its own, which it must not do in a copy that is refused.
-[[nodiscard]] net::task<> run_after_check(directory_stamp* stamp, service* delayed) {
-    co_await stamp->until_checked();
-    co_await delayed->run();
 }
 
 } // namespace
@@ -63,10 +56,6 @@ void service_host::attach(node_impl& core) {
     groups_.set_scheduler(std::bind_front(&change_feed::defer, &core.data().subscribers().changes()));
     groups_.set_cluster_clock(std::bind_front(&node_impl::cluster_time, &core));
     core.on_separated(std::bind_front(&raft::raft_service::separate_from, &groups_));
-    if (options_.directory.empty() && !options_.raft.directory.empty()) {
-        // No member rows are kept, so only Raft's data tells to which cluster this node belongs.
-        core.run_before_linking(std::bind_front(&raft::raft_service::until_groups_read, &groups_));
-    }
     groups_.set_memory_max(options_.memory_max);
     groups_.on_log_bytes(
         std::bind_front(&memory_census::set_auxiliary, &core.data().census(), &auxiliary_memory::raft_logs));
@@ -74,12 +63,7 @@ void service_host::attach(node_impl& core) {
     core.backups().skipped_groups.emplace(list_keeper::group_name);
     core.restore().attach(groups_);
     keep(serve_health(core, *this));
-    if (std::optional<member_options> list = options_.raft_members) {
-        if (list->directory.empty()) {
-            list->directory = options_.directory.empty() ? options_.raft.directory : options_.directory;
-        }
-        add(members_.emplace(loop_, *list, groups_));
-    }
+    add(members_.emplace(loop_, options_, core.identity(), groups_));
 }
 
 void service_host::add(service& added) {
@@ -123,7 +107,7 @@ net::task<> service_host::run() {
 
 net::task<> service_host::run_services(net::scope& children, service_host* host) {
     for (service* const each : host->services_) {
-        children.spawn(each == host->members() ? run_after_check(&host->core_->stamp(), each) : each->run());
+        children.spawn(each->run());
     }
     host->tasks_ = &children;
     const scope_exit at_end([host] { host->tasks_ = nullptr; });
@@ -131,16 +115,8 @@ net::task<> service_host::run_services(net::scope& children, service_host* host)
 }
 
 net::task<> service_host::bootstrap(net::nanoseconds timeout) {
-    if (members_ && members_->status().number == 0) {
-        const auto created = co_await members_->bootstrap(timeout);
-        if (members_->status().number == 0) {
-            // Another node may be the one to create the list.
-            const net::nanoseconds patience = std::max(timeout, 2 * options_.bootstrap_delay);
-            [[maybe_unused]] const auto joined = co_await members_->until_joined(patience);
-        }
-        if (members_->status().number == 0) {
-            throw_error(errc::unavailable, "bootstrapping the member list: " + created.reason);
-        }
+    if (const result<std::uint64_t> founded = co_await members_->bootstrap(timeout); !founded) {
+        throw_error(errc::unavailable, "founding the cluster: " + founded.reason);
     }
     co_await groups_.bootstrap_groups(list_keeper::group_name, timeout);
 }

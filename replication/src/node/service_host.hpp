@@ -53,7 +53,7 @@ public:
 
     [[nodiscard]] raft::raft_service& groups() noexcept { return groups_; }
 
-    [[nodiscard]] member_service* members() noexcept { return members_ ? &*members_ : nullptr; }
+    [[nodiscard]] member_service& members() noexcept { return *members_; }
 
     /// The services of the libraries above this one. Each is null until its library has added it.
     agents::agent_service* agents = nullptr;

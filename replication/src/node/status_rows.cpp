@@ -115,7 +115,7 @@ std::vector<link_status> link_rows(net::monotonic_time now, const replicator& de
         if (sessions.find(id) != nullptr) {
             ++status.peer_counts.linked;
             listed.push_back(&known);
-        } else if (members.is_listed(id)) {
+        } else if (members.is_known(id)) {
             ++status.peer_counts.unlinked;
             unlinked.push_back(&known);
         } else {
@@ -143,7 +143,7 @@ std::vector<link_status> link_rows(net::monotonic_time now, const replicator& de
         row.replica = known->replica;
         row.is_linked = sessions.find(id) != nullptr;
         row.is_cut = sessions.is_cut(id);
-        row.is_member = members.is_listed(id);
+        row.is_member = members.is_member(id);
         row.phi = detector.phi(now, id);
         row.is_suspected = detector.is_suspected(now, id);
         row.lag = link != nullptr ? link->lag : lag_of_unlinked(now, delta, *known, sessions);
@@ -313,7 +313,7 @@ cluster_lag lag_of_cluster(net::monotonic_time now, const replicator& delta, std
         return !each.second.has_acked;
     });
     batch_vector anywhere;
-    for (const node_id node : delta.others().other_members()) {
+    for (const node_id node : delta.others().other_nodes()) {
         const known_peer* const known = delta.others().find_latest(node);
         member_lag& row = all.members.emplace_back(backlog_of(now, delta, known));
         row.node = node;

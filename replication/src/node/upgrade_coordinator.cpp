@@ -112,7 +112,7 @@ result<> upgrade_coordinator::check_members() const {
     }
     // A node that has met nobody does not know the members.
     if (const std::string missing = host_.missing_peers();
-        has_pending() && members_.configured().empty() && members_.rows().size() <= 1 && !missing.empty()) {
+        has_pending() && members_.number() == 0 && members_.rows().size() <= 1 && !missing.empty()) {
         return result<>::rejected(errc::not_linked,
                                   "expected all members to be up, found no link to " + missing);
     }
@@ -173,7 +173,7 @@ std::vector<upgrade_status> upgrade_coordinator::status() const {
             continue;
         }
         upgrade_status upgrade{name, declared.version, !formats_.is_pending(name)};
-        for (const node_id node : shard_.others().members_and_self()) {
+        for (const node_id node : shard_.others().all_nodes()) {
             const bool is_converting =
                 members_.has_mark(node, format_mark::converts(name, declared.version)) &&
                 !members_.has_mark(node, format_mark::converted(name, declared.version));

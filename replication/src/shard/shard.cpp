@@ -18,13 +18,6 @@
 
 namespace phoenix::replication::detail {
 
-namespace {
-
-/// The time after a start within which a running member is expected to have dialled this node.
-constexpr net::nanoseconds dial_in_max = std::chrono::seconds(30);
-
-} // namespace
-
 shard::shard(const context& given, const crdt::replica_id& self, const shard_options& options)
     : loop_(given.loop), members_(given.members), clocks_(given.clocks), work_(given.work), host_(given.host),
       id_(options.id), name_(options.name), objects_(given.types, self, options.store),
@@ -44,8 +37,6 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
     objects_.set_budget(loop_.background());
     objects_.set_packing_alert([this] { work_.set(); });
     guard().limit_incarnations([this] { return objects_.wall_time(); });
-    delta_.others().set_expects_peers([this] { return host_.expects_peers(); });
-    closer().set_may_miss_members([this] { return may_miss_members(); });
     delta_.set_corruption_check(
         {[this](const stored_object& object) { return repair_.prepare_check(object.index()); },
          [this](const stored_object& object) { return repair_.is_corrupt(object.index()); }});
@@ -73,33 +64,6 @@ void shard::log(net::log_level level, std::string_view key, const std::string& t
     }
     loop_.log(level == net::log_level::info ? net::log_level::debug : level, node_component, key,
               name_ + ": " + text, fields);
-}
-
-bool shard::may_miss_members() const {
-    if (delta_.times().has_unknown_members()) {
-        return true;
-    }
-    const member_list& members = members_.list();
-    if (!members.is_cluster() || !members.configured().empty()) {
-        return false;
-    }
-    std::set<node_id> dialled;
-    std::size_t unknown = 0;
-    for (const named_peer& each : host_.expected_peers()) {
-        if (each.node == 0) {
-            ++unknown;
-        } else {
-            dialled.insert(each.node);
-        }
-    }
-    if (dialled.size() + unknown + 1 < members.rows().size()) {
-        // Some members dial this node, so further ones may. Restarts may have wiped out their rows before any closing.
-        return !members.closings().completed().exists() && !members.closings().ended().empty() &&
-               loop_.now() < net::later(created_, dial_in_max);
-    }
-    // Nodes that have opened without their peers may all have lost their memory of the members.
-    return lenient_starts_ > 0 && dialled.size() + unknown >= members.rows().size() &&
-           !gc_.census().is_above_bound();
 }
 
 // --- Running.
@@ -317,6 +281,9 @@ void shard::record_loading_progress(link_id from, node_id peer, codec::frame_kin
 
 void shard::loading_blocked() {
     const std::string obstacle = loading_obstacle();
+    if (obstacle.empty()) {
+        return;
+    }
     log(net::log_level::warning, "loading_blocked", "this node keeps loading, because " + obstacle,
         {{"node", self().node}, {"reason", obstacle}});
 }
@@ -337,8 +304,11 @@ std::string shard::describe_awaited(const opening_obstacle& obstacle) const {
     if (const auto* const wait = std::get_if<awaited::loading_peers>(&obstacle)) {
         return describe_nodes(wait->nodes) + " (linked, but still loading: see there)";
     }
-    return std::holds_alternative<awaited::named_peers>(obstacle) ? host_.unheard_peers()
-                                                                  : "a peer that it is in conflict with";
+    if (const auto* const wait = std::get_if<awaited::absent_nodes>(&obstacle)) {
+        return describe_nodes(wait->nodes) + " (not linked)";
+    }
+    return std::holds_alternative<awaited::founding>(obstacle) ? "the founding of its cluster"
+                                                               : "a peer that it is in conflict with";
 }
 
 std::string shard::loading_obstacle() const {
@@ -349,13 +319,17 @@ std::string shard::loading_obstacle() const {
     if (std::string found = conflict(); !found.empty() || obstacle == nullptr) {
         return found;
     }
+    if (std::holds_alternative<awaited::founding>(*obstacle)) {
+        const std::string why = host_.describe_founding();
+        return why.empty() ? why : "it belongs to no cluster yet, and " + why;
+    }
     const std::string whom = describe_awaited(*obstacle);
     const auto* const damage = std::get_if<awaited::witnesses>(obstacle);
     if (damage == nullptr) {
-        return fmt::format("it has no data of its own, and waits for {}. If a peer will never come, drop it "
-                           "(node_admin::stop_dialling; also from a fixed member list), or "
-                           "restart one node with a lenient start (node_options::life.starts_leniently)",
-                           whom);
+        return fmt::format(
+            "it has no data of its own, and waits for {}. If a node will never come, remove it, or "
+            "restart one node with a lenient start (node_options::life.starts_leniently)",
+            whom);
     }
     if (damage->is_hopeless) {
         return fmt::format(
@@ -551,7 +525,7 @@ acknowledgements shard::depart(departure_state& state) {
     }
     static_cast<void>(reads_.count(state.poll));
     reads_.ask_linked(state.poll);
-    return quorum_.count(false, [&](const known_peer& peer) {
+    return quorum_.count(consistency_level::all, false, [&](const known_peer& peer) {
         // A failed disk does not hold barriers up for ever.
         const bool is_saved =
             !durable_.is_durable_at(peer.replica, {}) || durable_.is_durable_at(peer.replica, *state.owed);

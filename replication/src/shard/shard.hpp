@@ -68,12 +68,10 @@ public:
     /// Names the expected peers that are not linked, with the reasons; empty if there are none.
     [[nodiscard]] virtual std::string missing_peers() const { return {}; }
 
-    /// Names the nodes that may have data, and have not answered; empty if there are none. A shard without data of its
-    /// own waits for them, unless a peer that has loaded supplies the data.
-    [[nodiscard]] virtual std::string unheard_peers() const { return {}; }
+    [[nodiscard]] virtual founding_stage founding() const { return founding_stage::founded; }
 
-    /// True if the host may be dialling another node.
-    [[nodiscard]] virtual bool expects_peers() const { return false; }
+    /// Says what the founding waits for, and what an operator can do; empty if it waits only for its delay.
+    [[nodiscard]] virtual std::string describe_founding() const { return {}; }
 
     /// Returns the reason why the shard must not finish loading without a peer that has loaded; empty if it may.
     [[nodiscard]] virtual std::string loading_obstacle() const { return {}; }
@@ -152,11 +150,6 @@ public:
 
     /// See expiry_sweeper::due_time().
     [[nodiscard]] std::uint64_t expiry_time() const { return gc_.expiry().due_time(); }
-
-    /// See garbage_collector::await_unknown_nodes().
-    void await_unknown_nodes(std::function<std::size_t()> named_nodes) {
-        gc_.await_unknown_nodes(std::move(named_nodes));
-    }
 
     /// Makes expiry_time() advance soon. Returns the time for the next call, or net::no_deadline if that has failed.
     [[nodiscard]] net::monotonic_time hurry_times();
@@ -325,8 +318,6 @@ private:
     /// A node has many placed shards, which load and stop routinely. So for these, the level `info` becomes `debug`.
     void log(net::log_level level, std::string_view key, const std::string& text,
              std::initializer_list<net::log_field> fields) const;
-    /// True if there are signs of a member that this node has not heard of. A closing would lock it out.
-    [[nodiscard]] bool may_miss_members() const;
 
     [[nodiscard]] bool is_collection_paused() const noexcept;
 
@@ -363,7 +354,7 @@ private:
 
     [[nodiscard]] bool is_refused() const override { return !conflict().empty(); }
 
-    [[nodiscard]] bool misses_peer() const override { return !host_.unheard_peers().empty(); }
+    [[nodiscard]] founding_stage founding() const override { return host_.founding(); }
 
     [[nodiscard]] std::optional<damaged_start> ask_witnesses() override {
         return awaits_repair() ? std::optional(witnesses_.ask()) : std::nullopt;
@@ -390,7 +381,6 @@ private:
     shard_host& host_;
     const shard_id id_;
     const std::string name_;
-    const net::monotonic_time created_ = loop_.now();
     /// See pause_collection().
     std::map<node_id, net::monotonic_time> collection_pauses_;
     object_store objects_;

@@ -13,7 +13,7 @@ convergence_status convergence_of(const shard& data) {
 }
 
 void sum_up(const shard& data, convergence_status& result) {
-    const std::vector<node_id> members = data.others().other_members();
+    const std::vector<node_id> members = data.others().other_nodes();
     result.other_members = members.size();
     result.converged_members = 0;
     for (peer_convergence& row : result.peers) {

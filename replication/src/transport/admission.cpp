@@ -123,30 +123,38 @@ std::string find_unequal_limit(const admission_party& first, const admission_par
     return {};
 }
 
-void expect_same_origin(const cluster_origin& own, const cluster_origin& theirs, node_id peer) {
-    const auto refuse = [peer](const char* what, std::uint64_t expected, std::uint64_t found) {
+void expect_same_cluster(std::uint64_t own, std::uint64_t theirs, node_id peer) {
+    if (own != 0 && theirs != 0 && own != theirs) {
         throw handshake_refused(
-            close_reason::other_cluster,
-            fmt::format("expected the {} {:x}, found {:x} at node {}, which was bootstrapped "
-                        "separately: correct the peers' addresses",
-                        what, expected, found, peer));
+            close_reason::founded_apart,
+            fmt::format(
+                "expected the cluster id {:x}, found {:x} at node {}, which was founded separately: correct "
+                "the "
+                "peers' addresses; or, to make one cluster of the two, restart the nodes of one side empty",
+                own, theirs, peer));
+    }
+}
+
+std::string find_foreign_directory(const admission_party& first, const admission_party& second) {
+    const auto is_former = [](const admission_party& party) {
+        return party.welcome.terms.has(admission_terms::has_former_cluster);
     };
-    if (own.list_id != 0 && theirs.list_id != 0) {
-        if (own.list_id != theirs.list_id) {
-            refuse("member list", own.list_id, theirs.list_id);
-        }
-        return;
+    const auto knows = [](const admission_party& one, const admission_party& other) {
+        return one.welcome.receiver_first_incarnation == other.welcome.terms.first_incarnation;
+    };
+    const admission_party& former = is_former(first) ? first : second;
+    const admission_party& other = is_former(first) ? second : first;
+    // Of two former members, one may have been down while the other joined.
+    const bool is_foreign = other.is_founded
+                                ? !knows(other, former)
+                                : is_former(other) && !knows(other, former) && !knows(former, other);
+    if (!is_former(former) || !is_foreign) {
+        return {};
     }
-    if (std::ranges::find_first_of(own.foundings, theirs.foundings) != own.foundings.end()) {
-        return;
-    }
-    // Different groups prove nothing: the parts of one cluster may each have heard of only some.
-    for (const codec::founding& each : own.foundings) {
-        const auto twin = std::ranges::find(theirs.foundings, each.group, &codec::founding::group);
-        if (twin != theirs.foundings.end()) {
-            refuse("Raft group", each.id, twin->id);
-        }
-    }
+    return fmt::format(
+        "node {} has the data of a cluster to which node {} does not belong: correct the peers' addresses; "
+        "or, to make one cluster of the two, restart the nodes of one side empty",
+        former.node, other.node);
 }
 
 } // namespace phoenix::replication

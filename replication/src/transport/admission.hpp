@@ -21,6 +21,8 @@ struct admission_party {
     node_id node;
     bool is_dialer;
     const codec::welcome& welcome;
+    /// True if its `hello` has the id of a cluster.
+    bool is_founded = false;
 };
 
 /// Returns the reason for which `judge` refuses `applicant`; empty if there is none.
@@ -30,13 +32,11 @@ struct admission_party {
 /// unchanged, so a member with a lower limit would close its links again and again.
 [[nodiscard]] std::string find_unequal_limit(const admission_party& first, const admission_party& second);
 
-/// The facts that tell a cluster from another one with the same name and secret. See codec::hello for the fields.
-struct cluster_origin {
-    std::uint64_t list_id = 0;
-    std::vector<codec::founding> foundings = {};
-};
+/// Throws handshake_refused if the two ids of clusters differ, and neither is 0.
+void expect_same_cluster(std::uint64_t own, std::uint64_t theirs, node_id peer);
 
-/// Throws handshake_refused if the clusters of the two nodes were bootstrapped separately.
-void expect_same_origin(const cluster_origin& own, const cluster_origin& theirs, node_id peer);
+/// Returns the reason why one of two nodes, which has data of a former cluster, must not link with the other; empty if
+/// there is none. A directory belongs to the cluster whose nodes know it.
+[[nodiscard]] std::string find_foreign_directory(const admission_party& first, const admission_party& second);
 
 } // namespace phoenix::replication

@@ -28,8 +28,6 @@ std::string to_string(close_reason reason) {
         return "too slow";
     case close_reason::cut:
         return "this link is cut";
-    case close_reason::not_member:
-        return "not a member";
     case close_reason::unprotected:
         return "different protection of the link";
     case close_reason::tls_failed:
@@ -52,6 +50,8 @@ std::string to_string(close_reason reason) {
         return "not from the same backup";
     case close_reason::outdated:
         return "outdated data";
+    case close_reason::founded_apart:
+        return "another cluster of the same name";
     }
     return "unknown reason";
 }

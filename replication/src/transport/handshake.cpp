@@ -62,8 +62,7 @@ handshake::handshake(side which, const handshake_options& options, const moment&
     mine.wall_us = at_.time_us;
     mine.nonce = at_.nonce;
     mine.features = hello_features();
-    mine.list_id = at_.origin.list_id;
-    mine.foundings = at_.origin.foundings;
+    mine.list_id = at_.cluster_id;
     hello_ = codec::encode(mine, options_.frames);
     check_invariants();
 }
@@ -135,8 +134,9 @@ handshake::reaction handshake::take_hello(const codec::frame& frame) {
             fmt::format("expected the cluster \"{}\", found \"{}\"", options_.cluster, theirs.cluster));
     }
     // This precedes all checks of the node's id, which means nothing in another cluster.
-    peer_.origin = {theirs.list_id, theirs.foundings};
-    expect_same_origin(at_.origin, peer_.origin, node_id(theirs.node));
+    expect_same_cluster(at_.cluster_id, theirs.list_id, node_id(theirs.node));
+    their_cluster_id_ = theirs.list_id;
+    peer_.cluster_id = std::max(at_.cluster_id, their_cluster_id_);
     if (theirs.node == 0 || theirs.incarnation == 0) {
         throw handshake_refused(
             close_reason::protocol_violation,
@@ -198,8 +198,8 @@ handshake::reaction handshake::take_proof(const codec::frame& frame) {
         return std::move(*refusal);
     }
     movable_session_ = at_.movable_session ? at_.movable_session() : 0;
-    if (at_.join_origin && !peer_.is_admin_client()) {
-        at_.join_origin(peer_.origin, peer_.replica.node);
+    if (at_.introduce && !peer_.is_admin_client()) {
+        at_.introduce(peer_.replica.node, their_cluster_id_, introduction_);
     }
     if (at_.terms_for && !peer_.is_admin_client()) {
         terms_ = at_.terms_for(peer_.replica.node);
@@ -232,6 +232,8 @@ std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
     peer_.first_incarnation = theirs.terms.first_incarnation;
     peer_.receiver_ban =
         theirs.terms.has(codec::admission_terms::has_receiver_ban) ? theirs.terms.receiver_ban : 0;
+    peer_.has_former_cluster = theirs.terms.has(codec::admission_terms::has_former_cluster);
+    peer_.list = std::move(theirs.list);
     peer_.backup = theirs.terms.backup;
     peer_.is_restoring = theirs.terms.has(codec::admission_terms::is_restoring);
     std::memcpy(&peer_.session_number, transcript().data(), sizeof peer_.session_number);
@@ -269,9 +271,20 @@ void handshake::check_admission(const codec::welcome& theirs) {
     if (codec::is_admin_client(options_.self.node) || peer_.is_admin_client()) {
         return;
     }
+    if ((theirs.features & codec::feature::member_list) == 0) {
+        throw handshake_refused(
+            close_reason::wire_version,
+            fmt::format(
+                "node {} runs an earlier release, which has no cluster id: stop all nodes, upgrade them, and "
+                "start them again",
+                peer_.replica.node));
+    }
     const codec::welcome mine = welcome();
-    const admission_party local{options_.self.node, side_ == side::dialer, mine};
-    const admission_party remote{peer_.replica.node, side_ != side::dialer, theirs};
+    const admission_party local{options_.self.node, side_ == side::dialer, mine, at_.cluster_id != 0};
+    const admission_party remote{peer_.replica.node, side_ != side::dialer, theirs, their_cluster_id_ != 0};
+    if (const std::string foreign = find_foreign_directory(local, remote); !foreign.empty()) {
+        throw handshake_refused(close_reason::founded_apart, foreign);
+    }
     if (const std::string unequal = find_unequal_limit(local, remote); !unequal.empty()) {
         throw handshake_refused(close_reason::unequal_limits, unequal);
     }
@@ -288,12 +301,13 @@ void handshake::check_admission(const codec::welcome& theirs) {
 }
 
 codec::welcome handshake::welcome() const {
-    codec::welcome mine;
+    codec::welcome mine = introduction_;
     mine.software = options_.software;
     mine.frames = options_.frames;
     mine.window_bytes = options_.window_bytes;
     mine.types = options_.types;
-    mine.features = options_.added_features;
+    mine.features = options_.added_features |
+                    (codec::is_admin_client(options_.self.node) ? 0 : codec::feature::member_list);
     for (const auto* const all : {&options_.types, &options_.previous_types}) {
         for (const codec::type_entry& each : *all) {
             mine.type_ids.push_back(type_id_of(each.name, each.fingerprint));

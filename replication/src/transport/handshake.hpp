@@ -102,7 +102,11 @@ struct session_peer {
     std::uint64_t receiver_ban = 0;
     std::uint64_t backup = 0;
     bool is_restoring = false;
-    cluster_origin origin = {};
+    bool has_former_cluster = false;
+    /// The id of the cluster that the link belongs to: that of either side, or 0 if neither is founded.
+    std::uint64_t cluster_id = 0;
+    /// See codec::welcome::list.
+    std::vector<std::byte> list = {};
     /// Known to both sides, and different for each handshake. Never 0.
     std::uint64_t session_number = 0;
     /// The number of the relayed session that both sides move to this connection; 0 if a new session begins.
@@ -136,10 +140,11 @@ public:
         std::function<codec::admission_terms(node_id node)> terms_for = {};
         /// Returns the formats of this side's data (base/format_rules.hpp). If empty, they are not compared.
         std::function<std::vector<codec::data_format>()> formats = {};
-        cluster_origin origin = {};
-        /// Gets the origin of an authenticated node, which cannot complete the handshake before this has returned.
-        /// Throws handshake_refused. May be empty.
-        std::function<void(const cluster_origin& theirs, node_id node)> join_origin = {};
+        /// See codec::hello::list_id.
+        std::uint64_t cluster_id = 0;
+        /// Gets the cluster id of an authenticated node, which cannot complete the handshake before this has returned.
+        /// Adds `list` and `receiver_first_incarnation` to the welcome. Throws handshake_refused. May be empty.
+        std::function<void(node_id node, std::uint64_t cluster_id, codec::welcome& greeting)> introduce = {};
         /// Returns codec::welcome::moved_session. Called once the peer is admitted. May be empty.
         std::function<std::uint64_t()> movable_session = {};
     };
@@ -237,6 +242,9 @@ private:
     bool uses_secret_ = true;
     session_peer peer_;
     codec::admission_terms terms_;
+    std::uint64_t their_cluster_id_ = 0;
+    /// The fields that moment::introduce has set.
+    codec::welcome introduction_;
     std::vector<codec::data_format> formats_;
     std::string mismatch_;
     std::optional<bool> is_refused_by_cluster_;

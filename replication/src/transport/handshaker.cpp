@@ -63,9 +63,9 @@ constexpr std::size_t mismatches_max = 64;
 /// Incompatible releases, bans and backups are left out: the node weighs these refusals by rules of their own.
 [[nodiscard]] bool is_due_to_settings(close_reason reason) noexcept {
     using enum close_reason;
-    return reason == wire_version || reason == other_cluster || reason == wrong_proof ||
-           reason == unprotected || reason == tls_failed || reason == wrong_certificate ||
-           reason == restrictive || reason == unequal_limits;
+    return reason == wire_version || reason == other_cluster || reason == founded_apart ||
+           reason == wrong_proof || reason == unprotected || reason == tls_failed ||
+           reason == wrong_certificate || reason == restrictive || reason == unequal_limits;
 }
 
 /// Returns the final frames to send after a failed handshake; none if the peer refused this node or has gone.
@@ -106,6 +106,8 @@ struct handshaker::attempt {
     const std::size_t secret;
     admission admit;
     std::function<std::uint64_t()> movable_session;
+    /// See cluster_view::introduce().
+    std::shared_ptr<void> claim;
     /// Empty until the transport is ready.
     std::optional<handshake> state;
     /// The incarnation in this side's hello.
@@ -239,9 +241,9 @@ net::task<> handshaker::exchange_frames(attempt& with) {
     at.time_us = view_.kept_time();
     at.secret = with.secret;
     at.movable_session = std::move(with.movable_session);
-    at.origin = view_.origin();
-    at.join_origin = [this](const cluster_origin& theirs, node_id node) {
-        view_.join_origin(theirs, node);
+    at.cluster_id = view_.cluster_id();
+    at.introduce = [this, &with](node_id node, std::uint64_t cluster_id, codec::welcome& greeting) {
+        with.claim = view_.introduce(node, cluster_id, greeting);
     };
     at.channel = frames.connection().channel();
     at.terms_for = [this, side = with.side](node_id node) {
@@ -279,6 +281,9 @@ net::task<> handshaker::exchange_frames(attempt& with) {
             with.prepare(each);
             co_await frames.write(each);
         }
+    }
+    if (!state.peer().is_admin_client()) {
+        co_await view_.join_cluster(&state.peer());
     }
 }
 

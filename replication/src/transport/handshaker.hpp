@@ -28,6 +28,7 @@
 #include <functional>
 #include <list>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -56,10 +57,17 @@ public:
     /// See handshake::moment::formats.
     [[nodiscard]] virtual std::vector<codec::data_format> offered_formats() const { return {}; }
 
-    [[nodiscard]] virtual cluster_origin origin() const { return {}; }
+    /// See codec::hello::list_id.
+    [[nodiscard]] virtual std::uint64_t cluster_id() const { return 0; }
 
-    /// See handshake::moment::join_origin.
-    virtual void join_origin(const cluster_origin& /*theirs*/, node_id /*node*/) {}
+    /// See handshake::moment::introduce. Until the result is released, this node joins no other cluster than the peer's.
+    [[nodiscard]] virtual std::shared_ptr<void> introduce(node_id /*node*/, std::uint64_t /*cluster_id*/,
+                                                          codec::welcome& /*greeting*/) {
+        return nullptr;
+    }
+
+    /// Ends a handshake with a node. Takes the peer's cluster and list if this node has none. Throws handshake_refused.
+    [[nodiscard]] virtual net::task<> join_cluster(const session_peer* /*peer*/) { co_return; }
 };
 
 struct greeting {

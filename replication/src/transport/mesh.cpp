@@ -5,6 +5,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 namespace phoenix::replication {
@@ -22,7 +23,26 @@ mesh::mesh(net::loop& owner, handshake_options who, session_options options, mes
 std::vector<target_status> mesh::targets() const {
     std::vector<target_status> all = discovery_.status();
     router_.attribute(all);
+    const auto is_own = [this](const std::string& text) {
+        return !text.empty() && (own_names_.contains(text) || address() == text);
+    };
+    for (target_status& each : all) {
+        // A name with several addresses stands for other nodes, too.
+        if (each.is_missing() && each.node == 0 &&
+            (is_own(each.address) ||
+             (is_own(each.name) && std::ranges::count(all, each.name, &target_status::name) == 1))) {
+            each.is_self = each.is_local = true;
+            each.failure.clear();
+        }
+    }
     return all;
+}
+
+void mesh::add_own_name(const std::string& name) {
+    constexpr std::size_t names_max = 64;
+    if (!name.empty() && own_names_.size() < names_max && own_names_.insert(name).second) {
+        state_.handler.targets_changed();
+    }
 }
 
 net::task<> mesh::run() {

@@ -40,6 +40,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -79,9 +80,17 @@ public:
 
     [[nodiscard]] std::vector<target_status> targets() const;
 
+    /// Records a name or an address by which a peer has reached this node. Many nodes cannot reach themselves there.
+    void add_own_name(const std::string& name);
+
     /// Returns the latest refused connection from each node, unless that node has had a session since then. Lists at
     /// most `refusal_list::size_max` nodes. Either side may have refused the other.
     [[nodiscard]] std::vector<refusal_status> refusals() const { return state_.refusals.all(); }
+
+    /// Returns the latest of these refusals that has this reason; null if there is none.
+    [[nodiscard]] const refusal_status* find_refusal(close_reason reason) const noexcept {
+        return state_.refusals.find_latest(reason);
+    }
 
     /// The number of sessions with other nodes.
     [[nodiscard]] std::size_t peers() const noexcept { return state_.sessions.peers(); }
@@ -172,6 +181,7 @@ private:
     relay relay_;
     router router_;
     certificate_watch certificates_;
+    std::set<std::string> own_names_;
 };
 
 } // namespace phoenix::replication

@@ -77,7 +77,7 @@ void protocol_host::add(protocol& added) {
     }
     for (const auto& [id, link] : links_) {
         set_windows(*link.to);
-        if (const link_peer peer = describe_peer(*link.to); entry.gets_link(peer, link.is_held_back)) {
+        if (const link_peer peer = describe_peer(*link.to); entry.gets_link(peer)) {
             added.link_up(loop_.now(), id, peer);
         }
     }
@@ -106,39 +106,20 @@ void protocol_host::set_windows(session& of) const noexcept {
     of.set_windows(control, bulk);
 }
 
-void protocol_host::link_up(net::monotonic_time now, session& added, bool is_held_back) {
+void protocol_host::link_up(net::monotonic_time now, session& added) {
     const link_id link = link_of(added);
     const link_peer peer = describe_peer(added);
     set_windows(added);
     try {
         for (const hosted& each : protocols_) {
-            if (each.gets_link(peer, is_held_back)) {
+            if (each.gets_link(peer)) {
                 each.self->link_up(now, link, peer);
             }
         }
-        links_.emplace(link, hosted_link{&added, is_held_back});
+        links_.emplace(link, hosted_link{&added});
     } catch (...) {
         for (const hosted& each : protocols_) {
             each.self->link_down(now, link);
-        }
-        throw;
-    }
-}
-
-void protocol_host::open(net::monotonic_time now, session& held) {
-    const link_peer peer = describe_peer(held);
-    try {
-        for (const hosted& each : protocols_) {
-            if (!each.serves_non_members()) {
-                each.self->link_up(now, link_of(held), peer);
-            }
-        }
-        links_.at(link_of(held)).is_held_back = false;
-    } catch (...) {
-        for (const hosted& each : protocols_) {
-            if (!each.serves_non_members()) {
-                each.self->link_down(now, link_of(held));
-            }
         }
         throw;
     }
@@ -155,20 +136,13 @@ void protocol_host::link_down(net::monotonic_time now, const session& gone) noex
     }
 }
 
-void protocol_host::receive(net::monotonic_time now, const session& from, const codec::received_frame& frame,
-                            bool is_held_back) {
+void protocol_host::receive(net::monotonic_time now, const session& from,
+                            const codec::received_frame& frame) {
     const hosted* const owner = by_kind_[static_cast<std::uint8_t>(frame.kind())];
     if (owner != nullptr && from.peer().is_admin_client() && !owner->serves_admin_clients()) {
         throw_error(errc::protocol_violation,
                     fmt::format("expected only requests from an admin client, found a frame of kind {}",
                                 static_cast<int>(frame.kind())));
-    }
-    if (is_held_back && owner != nullptr && !owner->serves_non_members()) {
-        throw_error(
-            errc::protocol_violation,
-            fmt::format(
-                "expected no data before both nodes have admitted each other, found a frame of kind {}",
-                static_cast<int>(frame.kind())));
     }
     if (owner != nullptr) {
         received_by_kind_[static_cast<std::uint8_t>(frame.kind())].add(

@@ -66,21 +66,15 @@ public:
     }
 
     /// Adds a session to all protocols. If one of them throws, removes the session from every protocol and rethrows.
-    /// If `is_held_back` is true, only the protocols that serve non-members get the session until open() is called.
-    void link_up(net::monotonic_time now, session& added, bool is_held_back = false);
-
-    /// Adds a session that was held back to the remaining protocols. If one of them throws, removes the session from
-    /// these protocols and rethrows.
-    void open(net::monotonic_time now, session& held);
+    void link_up(net::monotonic_time now, session& added);
 
     /// Removes a session from all protocols. Does nothing if the session is not up.
     void link_down(net::monotonic_time now, const session& gone) noexcept;
 
-    /// Passes a frame to its protocol. Propagates the protocol's exceptions. Throws errc::protocol_violation if a
-    /// admin client (inspection.hpp) or a session that is held back may not send this kind of frame, or if the kind
-    /// is unknown and not optional. Frames of unknown optional kinds are skipped.
-    void receive(net::monotonic_time now, const session& from, const codec::received_frame& frame,
-                 bool is_held_back = false);
+    /// Passes a frame to its protocol. Propagates the protocol's exceptions. Throws errc::protocol_violation if an admin
+    /// client (inspection.hpp) may not send this kind of frame, or if the kind is unknown and not optional. Frames of
+    /// unknown optional kinds are skipped.
+    void receive(net::monotonic_time now, const session& from, const codec::received_frame& frame);
 
     /// Calls tick() of the protocols that the news concerns, and sends their output. Returns true if the output contained
     /// frames other than reports and acknowledgements. An exception of one protocol does not affect the others.
@@ -151,18 +145,13 @@ private:
             return builtin != nullptr && builtin->serves_admin_clients();
         }
 
-        [[nodiscard]] bool serves_non_members() const noexcept {
-            return builtin != nullptr && builtin->serves_non_members();
-        }
-
-        [[nodiscard]] bool gets_link(const link_peer& peer, bool is_held_back) const noexcept {
-            return peer.is_admin_client() ? serves_admin_clients() : !is_held_back || serves_non_members();
+        [[nodiscard]] bool gets_link(const link_peer& peer) const noexcept {
+            return !peer.is_admin_client() || serves_admin_clients();
         }
     };
 
     struct hosted_link {
         session* to;
-        bool is_held_back = false;
         /// True while `written_` contains this link.
         bool is_written = false;
     };

@@ -31,6 +31,15 @@ void refusal_list::check_invariants() const {
     }
 }
 
+const refusal_status* refusal_list::find_latest(close_reason reason) const noexcept {
+    const row* latest = nullptr;
+    for (const auto& [node, each] : rows_) {
+        latest =
+            each.reason == reason && (latest == nullptr || each.number > latest->number) ? &each : latest;
+    }
+    return latest != nullptr ? &latest->status : nullptr;
+}
+
 std::vector<refusal_status> refusal_list::all() const {
     std::vector<refusal_status> rows;
     for (const auto& [node, each] : rows_) {

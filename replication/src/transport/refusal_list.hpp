@@ -29,6 +29,9 @@ public:
 
     [[nodiscard]] std::vector<refusal_status> all() const;
 
+    /// Returns null if no refusal has this reason.
+    [[nodiscard]] const refusal_status* find_latest(close_reason reason) const noexcept;
+
 private:
     struct row {
         refusal_status status;

@@ -179,14 +179,13 @@ struct wide_worker {
 BOOST_AUTO_TEST_CASE(an_old_node_acknowledges_a_field_that_its_agents_lack_only_if_it_stores_it) {
     const call_options everywhere(consistency_level::all.durable(), 30s);
     testing::any_state_lab lab(2, [](schema& kinds) { kinds.add<narrow_worker>("worker"); });
+    lab.world.run_for(5s);
     lab.at(2).declare = [](schema& kinds) {
         kinds.add<wide_worker>("worker");
     };
-    // Node 2 opens without having heard of node 1, so the fields are not disputed yet.
-    for (testing::test_node& each : lab.nodes()) {
-        each.options.life.starts_leniently = true;
-    }
+    // Node 2 restarts without hearing from node 1, so the fields are not disputed yet.
     lab.partition({2});
+    lab.restart(lab.at(2));
     lab.world.run_for(15s);
     auto& wide = lab.open<wide_worker>(2);
     const auto visit = [](auto visits) {

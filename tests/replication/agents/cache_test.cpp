@@ -48,6 +48,7 @@ public:
     void add_cache(node_id id, const cache_options& cache = {}) {
         testing::test_node& added = add(options(id, addresses(initial_members_)));
         const std::size_t number = nodes().size();
+        added.options.bootstrap_expect = initial_members_ == 1 ? 1 : 0;
         caches[number] = cache;
         added.types = {};
         added.on_start = [this, number](node& self) {
@@ -389,14 +390,16 @@ BOOST_AUTO_TEST_CASE(a_stalled_owner_drops_its_entries) {
 BOOST_AUTO_TEST_CASE(a_new_member_takes_over_a_key_only_after_its_former_owner_has_lost_authority) {
     // The new member's own grace period is too short to matter.
     cache_lab lab(3, {.lease = 20s});
+    lab.at(1).options.raft_members = {.may_vote = false};
     lab.world.run_for(25s);
     std::vector<std::string> keys;
     for (int number = 0; number < 12; ++number) {
         BOOST_TEST(lab.put(1, keys.emplace_back(lab.key_of(1, number)), "old") == "ok");
     }
-    lab.world.isolate(lab.machine(1));
     lab.add_cache(4, {.lease = 100ms});
-    lab.world.cut(lab.machine(1), lab.machine(4));
+    // Node 1 is cut off before it has the new list.
+    lab.await([&] { return lab.at(2)->admin().members()->status().members.size() == 4; });
+    lab.world.isolate(lab.machine(1));
     lab.world.run_for(1s);
     const auto moved =
         std::ranges::find(keys, node_id(4), [&](const auto& key) { return lab[4].owner_of(key); });

@@ -261,10 +261,10 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_passes_its_vote_only_to_a_node_with_a_disk) 
 
 BOOST_AUTO_TEST_CASE(founders_that_start_one_after_the_other_create_the_list_and_the_group) {
     state_lab<second_release> lab(4);
-    lab.at(1).options.life.starts_leniently = true;
+
     for (node_id id = 1; id <= 4; ++id) {
         lab.at(id).options.members = {};
-        lab.at(id).options.raft_members.emplace();
+        lab.at(id).options.life.starts_leniently = id < 4;
         lab.at(id).options.bootstrap_expect = 3;
         lab.world.kill(lab.machine(id));
     }

@@ -129,6 +129,7 @@ BOOST_FIXTURE_TEST_CASE(a_node_that_was_cut_off_reports_only_the_differences, cr
     for (const char* const name : {"busy", "gone", "quiet"}) {
         apply(1, on(1, name).minutes.update(appending(1)));
     }
+    propagate();
     const subscription watching = watch(3);
     BOOST_TEST(events_after(1s).ends_with("loaded; "));
     world.isolate(machine(3));

@@ -192,18 +192,6 @@ BOOST_FIXTURE_TEST_CASE(a_node_that_was_alone_never_outranks_its_cluster, three_
     BOOST_TEST((restored.hear(three) == self_is_outdated));
 }
 
-BOOST_FIXTURE_TEST_CASE(no_holder_gives_way_to_emptied_nodes_that_never_knew_it, three_holders) {
-    three.close(offer);
-    ledger_copy emptied({2, 40}, {{2, 30}});
-    emptied.close(closing_of(9, {{2, 40}}, {{2, 30}}));
-    ledger_copy newcomer({4, 40});
-    BOOST_TEST_REQUIRE(can_link(newcomer, emptied));
-    for (ledger_copy* const each : {&emptied, &newcomer}) {
-        BOOST_TEST((three.hear(*each) == peer_began_anew));
-        BOOST_TEST((each->hear(three) == self_began_anew));
-    }
-}
-
 BOOST_AUTO_TEST_CASE(two_clusters_with_closings_of_their_own_can_merge) {
     ledger_copy one({1, 20}, {{1, 10}});
     ledger_copy two({2, 10}, {{1, 10}});

@@ -4,6 +4,7 @@
 
 #include "../shared_types.hpp"
 #include "cluster/clock_exchange.hpp"
+#include "list_of.hpp"
 #include "shard/progress/shard_clock.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -30,10 +31,13 @@ constexpr std::uint64_t hour_us = 3'600'000'000;
 
 struct machine {
     machine(const type_registry& types, node_id id, const std::vector<node_id>& members)
-        : objects(types, {id, 1}), list(id, members) {
+        : objects(types, {id, 1}), list(id) {
         objects.set_wall_clock([this] { return clocks.at(now); });
         for (const std::uint64_t each : members) {
             list.merge({.node = each, .incarnation = 1});
+        }
+        if (!members.empty()) {
+            list.adopt(list_of(members));
         }
     }
 
@@ -275,22 +279,21 @@ BOOST_AUTO_TEST_CASE(a_majority_of_disks_overrules_one_running_node_only_if_that
 }
 
 BOOST_AUTO_TEST_CASE(the_address_of_a_removed_member_does_not_keep_the_time_provisional) {
-    for (const bool was_dialled : {false, true}) {
+    for (const bool is_founded : {false, true}) {
         clock_lab survivors(0, 0);
         for (const node_id id : {1, 2}) {
             const std::uint64_t other = 3 - id;
-            machine& added = survivors.all.emplace_back(survivors.types, id, std::vector<node_id>());
+            machine& added = survivors.all.emplace_back(
+                survivors.types, id, is_founded ? std::vector<node_id>{1, 2} : std::vector<node_id>());
             added.dialled = 2;
-            added.list.merge({.node = id, .incarnation = 1, .is_named = true});
-            added.list.merge({.node = other, .incarnation = 1, .is_named = true});
-            added.list.merge({.node = 3, .incarnation = 1, .is_named = was_dialled});
-            BOOST_TEST_REQUIRE(added.list.remove_member(3));
+            added.list.merge({.node = id, .incarnation = 1});
+            added.list.merge({.node = other, .incarnation = 1});
             added.clocks.link_up(added.now, link_id{other}, {.replica = {node_id(other), 1}});
         }
         survivors[2].wall_us += hour_us;
         survivors.pass(10s);
-        // If nobody has ever dialled node 3, the address belongs to another node, whose clock is still needed.
-        BOOST_TEST(survivors.is_confirmed() == was_dialled);
+        // Without a list, the address may belong to a further member, whose clock is still needed.
+        BOOST_TEST(survivors.is_confirmed() == is_founded);
     }
 }
 

@@ -25,7 +25,7 @@ codec::member row(node_id node, std::uint64_t listing = 0) {
 }
 
 struct member_lab {
-    explicit member_lab(node_id node) : self(node), members(node, {}) { exchange.merge(row(node)); }
+    explicit member_lab(node_id node) : self(node), members(node) { exchange.merge(row(node)); }
 
     void link(node_id node) {
         exchange.link_up(now, link_id{std::uint64_t{node}}, {{node, 1}, 1000, 0, row(node)});
@@ -71,10 +71,10 @@ BOOST_AUTO_TEST_CASE(a_ban_counts_only_in_the_row_of_a_removed_node_and_then_out
     codec::member banned = row(3);
     banned.ban = 1;
     first.receive({{banned}});
-    BOOST_TEST((first.members.is_listed(3) && !first.members.is_banned(3)));
+    BOOST_TEST((first.members.is_known(3) && !first.members.is_banned(3)));
     banned.listing = 1;
     first.receive({{banned}});
-    BOOST_TEST((!first.members.is_listed(3) && first.members.is_banned(3)));
+    BOOST_TEST((!first.members.is_known(3) && first.members.is_banned(3)));
 }
 
 BOOST_AUTO_TEST_CASE(a_long_list_is_sent_in_pages_and_then_only_its_changes) {
@@ -89,7 +89,7 @@ BOOST_AUTO_TEST_CASE(a_long_list_is_sent_in_pages_and_then_only_its_changes) {
     BOOST_TEST((first.members.rows() == second.members.rows()));
     BOOST_TEST(first.exchange.remove_member(7));
     BOOST_TEST(first.send_to(second) == 1U);
-    BOOST_TEST(!second.members.is_listed(7));
+    BOOST_TEST(!second.members.is_known(7));
 }
 
 BOOST_AUTO_TEST_CASE(with_many_links_a_new_one_causes_no_frames_on_the_others_until_the_next_round) {
@@ -124,7 +124,7 @@ BOOST_AUTO_TEST_CASE(a_linked_node_cannot_be_forgotten) {
     BOOST_TEST(!node.exchange.remove_member(2));
     // This row says that another node has removed node 2 from the member list.
     node.receive({{row(2, 1)}});
-    BOOST_TEST(node.members.is_listed(2));
+    BOOST_TEST(node.members.is_known(2));
     BOOST_TEST(node.members.rows().at(2).listing == 2U);
 }
 
@@ -132,7 +132,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_is_known_only_from_reports_can_be_forgotten) {
     member_lab node(1);
     BOOST_TEST(!node.exchange.remove_member(3));
     BOOST_TEST(node.exchange.remove_member(3, true));
-    BOOST_TEST(!node.members.is_listed(3));
+    BOOST_TEST(!node.members.is_known(3));
     BOOST_TEST(!node.exchange.remove_member(3, true));
 }
 
@@ -143,7 +143,7 @@ BOOST_AUTO_TEST_CASE(a_forgotten_node_that_links_again_changes_the_list) {
     BOOST_TEST(node.exchange.remove_member(2));
     const int before = node.changes;
     node.link(2);
-    BOOST_TEST(node.members.is_listed(2));
+    BOOST_TEST(node.members.is_known(2));
     // The return of node 2 counts as a change, because node 1 may now use only types that node 2 knows.
     BOOST_TEST(node.changes == before + 1);
 }
@@ -158,7 +158,7 @@ BOOST_AUTO_TEST_CASE(a_list_with_too_many_nodes_is_refused_as_a_whole) {
     BOOST_CHECK_EXCEPTION(node.receive(message), std::system_error,
                           [](const auto& e) { return e.code() == errc::limit_exceeded; });
     BOOST_TEST(node.members.rows().size() == 2U);
-    BOOST_TEST(node.members.is_listed(2));
+    BOOST_TEST(node.members.is_known(2));
 }
 
 BOOST_AUTO_TEST_CASE(rows_with_impossible_values_are_refused) {

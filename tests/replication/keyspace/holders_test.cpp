@@ -168,13 +168,14 @@ BOOST_AUTO_TEST_CASE(absent_nodes_stay_holders_until_their_loss_is_accepted) {
 BOOST_AUTO_TEST_CASE(with_raft_an_empty_copy_waits_only_for_the_holders_of_its_shard) {
     holders_lab here(5, 1, true);
     here.switch_off({4, 5});
+    const std::size_t before = here.status(1).holding + here.status(2).holding + here.status(3).holding;
     BOOST_TEST_REQUIRE(here.remove(1, 4, departure::with_loss).is_ok());
-    here.start_empty(here[4]);
-    BOOST_TEST(here.status(4).holding > 0U);
-    BOOST_TEST(here.status(4).loading == 0U);
+    here.world.run_for(15s);
+    BOOST_TEST(here.status(1).holding + here.status(2).holding + here.status(3).holding > before);
+    BOOST_TEST(here.status(1).loading + here.status(2).loading + here.status(3).loading == 0U);
     for (std::uint32_t shard = 0; shard < 16; ++shard) {
         const shard_status status = here.placed(1)->space.status(shard);
-        BOOST_TEST(status.holders == status.replicas);
+        BOOST_TEST((status.holders == status.replicas || status.replicas == ids{5}));
     }
 }
 
@@ -203,7 +204,7 @@ BOOST_AUTO_TEST_CASE(a_node_whose_disk_hangs_follows_the_lists_that_only_record_
 }
 
 BOOST_AUTO_TEST_CASE(a_single_node_reads_at_a_majority_but_cannot_write_at_one) {
-    holders_lab here(1, 3, false);
+    holders_lab here(1, 3, true);
     BOOST_TEST(here.write_all() == 0);
     BOOST_TEST(here.read_all(1, consistency_level::majority).found == held_keys);
 }
@@ -215,6 +216,7 @@ BOOST_AUTO_TEST_CASE(a_write_that_waits_for_its_copy_to_confirm_is_answered_as_s
         lab here;
         here.factor = 1;
         here.is_cache = true;
+        here.common.bootstrap_expect = 1;
         test_node& only = here.add_host(no_service);
         here.restart(only);
         here.await([&] { return only.is_running() && here.placed(1)->space.status().unavailable == 0; });
@@ -237,7 +239,11 @@ BOOST_AUTO_TEST_CASE(half_of_the_copies_replace_the_others_only_once_these_are_n
 }
 
 BOOST_AUTO_TEST_CASE(a_copy_that_opens_waits_for_an_unheard_holder_until_that_has_no_copy) {
-    holders_lab here(4, 1, false);
+    holders_lab here(0, 1, false);
+    // Without a voter that has a disk, the list records no holders.
+    here.common.raft_members = {.may_vote = false};
+    here.common.members = {1, 2, 3, 4};
+    here.start(4, false);
     here.switch_off({4});
     here.restart(here[1]);
     here.world.run_for(20s);

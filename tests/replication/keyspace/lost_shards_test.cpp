@@ -514,8 +514,7 @@ BOOST_AUTO_TEST_CASE(a_disk_that_was_replaced_earlier_casts_no_doubt_on_a_new_ke
     }
 }
 
-BOOST_AUTO_TEST_CASE(
-    an_emptied_node_that_has_opened_alone_closes_its_shards_when_dialled_even_after_restarts) {
+BOOST_AUTO_TEST_CASE(an_emptied_node_that_has_opened_alone_opens_no_shard_even_after_restarts) {
     for (const bool restarts_alone : {false, true}) {
         BOOST_TEST_INFO_SCOPE("restarts_alone " << restarts_alone);
         losing_lab here(member_kind::gossiped, 1, true);
@@ -529,7 +528,7 @@ BOOST_AUTO_TEST_CASE(
             here.restart(here[4]);
             here.world.run_for(10s);
         }
-        BOOST_TEST_REQUIRE(here.placed(4)->space.status().holding == 16U);
+        BOOST_TEST_REQUIRE(here.placed(4)->space.status().holding == 0U);
         here.heal();
         here.world.run_for(15s);
         const int lost = here.expect_loss();
@@ -542,6 +541,7 @@ BOOST_AUTO_TEST_CASE(
 BOOST_AUTO_TEST_CASE(a_shard_that_has_opened_alone_confirms_nothing_while_a_member_has_not_announced) {
     losing_lab here;
     here.factor = 1;
+    here.common.bootstrap_expect = 1;
     const test_node& first = here.add_host(no_service);
     here.world.run_for(5s);
     BOOST_TEST_REQUIRE(here.write_all() == losable_keys);
@@ -596,8 +596,8 @@ BOOST_AUTO_TEST_CASE(the_keeper_of_a_lost_shard_cannot_leave_unless_the_keyspace
     here.add_keyspace({1, 2, 3, 4}, 1);
     here.world.run_for(3s);
     const node_id keeper = here.second[1]->status(0).replicas.at(0);
-    here.switch_off({keeper});
     here.add_fifth_node();
+    here.switch_off({keeper});
     here.add_keyspace({5}, 1);
     here.start_empty(here[keeper]);
     const shard_status status = here.second[keeper]->status(0);

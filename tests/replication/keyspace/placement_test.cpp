@@ -80,8 +80,14 @@ public:
             added.options.directory = "/";
             added.options.tuning.durability.journal.segment_bytes = 32UL * 1024;
         }
+        added.options.bootstrap_expect = initial_members_ == 1 ? 1 : 0;
         renew(id);
         return added;
+    }
+
+    /// Waits until the leader of the list has added the last node.
+    void await_membership() {
+        await([this] { return at(1)->admin().members()->status().members.size() == nodes().size(); });
     }
 
     /// Gives the node's next process a new service.
@@ -506,6 +512,8 @@ BOOST_AUTO_TEST_CASE(the_only_copy_stays_and_takes_writes_until_the_new_holder_h
     const node_id former = here.replicas(key, {1, 2}).front();
     const std::uint32_t shard = here[1].space.shard_of(key);
     here.add_member();
+    here.await_membership();
+    here.await([&] { return here.at(3)->admin().members()->status().is_member; });
     here.world.cut(here.machine(former), here.machine(3));
     here.world.run_for(20s);
     BOOST_TEST((here[former].space.status(shard).role == shard_role::leaving));
@@ -551,6 +559,7 @@ BOOST_AUTO_TEST_CASE(a_former_replica_belongs_to_the_quorum_of_a_loading_copy_un
     const std::uint32_t shard = here[1].space.shard_of(key);
     const node_id former = here.replicas(key, {1, 2, 3, 4}).back();
     here.add_member();
+    here.await_membership();
     here.world.isolate(here.machine(2));
     here.world.isolate(here.machine(former));
     here.world.run_for(10s);
@@ -623,7 +632,7 @@ BOOST_AUTO_TEST_CASE(trap_ready_while_empty) {
     here.world.start(here.machine(1));
     here.world.run_for(20s);
     BOOST_TEST(!here.at(1)->is_loading());
-    BOOST_TEST(here[1].space.status().awaited == (ids{2, 3}));
+    BOOST_TEST(here[1].space.status().holding == 0U);
     BOOST_TEST(here.read(1, "key:0", consistency_level::local) == -1);
 
     here.world.rejoin(here.machine(1));
@@ -631,24 +640,23 @@ BOOST_AUTO_TEST_CASE(trap_ready_while_empty) {
     here.expect_placed({1, 2, 3});
 }
 
-BOOST_AUTO_TEST_CASE(a_node_that_opened_alone_loads_again_and_hands_over_its_writes) {
+BOOST_AUTO_TEST_CASE(nodes_that_have_opened_without_a_cluster_open_their_shards_once_it_is_founded) {
     placement_lab here(4, 3);
     for (const node_id id : {1, 2, 3, 4}) {
         here.at(id).options.life.starts_leniently = true;
     }
     here.world.isolate(here.machine(1));
     here.world.run_for(15s);
-    for (const std::string& key : placement_lab::keys()) {
-        BOOST_TEST((here.increment(1, key, consistency_level::local) &&
-                    here.increment(2, key, consistency_level::all)));
+    for (const node_id id : {1, 2}) {
+        BOOST_TEST_REQUIRE(!here.at(id)->is_loading());
+        BOOST_TEST((here.increment(id, "key:0", consistency_level::local).outcome == outcome::rejected));
     }
-    BOOST_TEST(!here.increment(1, "alone", consistency_level::majority));
 
     here.world.rejoin(here.machine(1));
-    here.await([&] { return here[1].space.status().loading > 0; });
+    here.world.run_for(10s);
     here.settle_shards();
-    here.world.run_for(100ms);
-    here.expect_placed({1, 2, 3, 4}, 2);
+    here.fill();
+    here.expect_placed({1, 2, 3, 4});
 }
 
 BOOST_AUTO_TEST_CASE(trap_stop_loses_writes) {
@@ -824,6 +832,8 @@ BOOST_AUTO_TEST_CASE(members_without_the_same_keyspace_count_as_unreachable) {
 BOOST_AUTO_TEST_CASE(a_request_that_no_holder_accepts_names_the_awaited_members) {
     placement_lab here(2, 1);
     here.at(2).on_start = nullptr;
+    // Without voters, the list cannot show that node 2 has no copy.
+    here.at(1).options.raft_members = here.at(2).options.raft_members = {.may_vote = false};
     here.world.run_for(5s);
     const result<acknowledgements> refused = here.increment(1, here.key_held_by({1}, {1, 2}));
     BOOST_TEST(mentions(refused.reason, "replicas: 1; members that are unreachable"), refused.reason);

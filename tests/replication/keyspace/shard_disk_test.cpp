@@ -51,6 +51,7 @@ public:
         while (nodes().size() < count) {
             add_member();
         }
+        at(1).options.bootstrap_expect = count == 1 ? 1 : 0;
     }
 
     ~disk_lab() { shut_down(); }
@@ -58,7 +59,8 @@ public:
     void add_member() {
         node_options& options = add().options;
         options.directory = "/";
-        options.tuning.durability.journal.segment_bytes = 16'384;
+        options.tuning.durability.journal.segment_bytes = options.tuning.raft.log.journal.segment_bytes =
+            16'384;
         options.tuning.durability.snapshot_after_bytes = 131'072;
         renew(options.id);
     }
@@ -232,7 +234,8 @@ private:
 /// Copies the files of the root directory.
 [[nodiscard]] net::task<> copy_files_to(std::string directory) {
     const std::string root = "/";
-    const std::vector<std::string> names = co_await net::list_directory(root);
+    std::vector<std::string> names = co_await net::list_directory(root);
+    std::erase_if(names, [](const std::string& name) { return name.starts_with("raft"); });
     co_await net::create_directory(directory);
     for (const std::string& name : names) {
         const std::string from = root + name;
@@ -281,7 +284,10 @@ BOOST_AUTO_TEST_CASE(empty_copies_need_no_files_and_all_shards_share_one_sync) {
     BOOST_TEST(lab.snapshots(1).empty());
     BOOST_TEST(lab.await(1, size_of_files("/")) < 6'000'000U);
     const std::uint64_t syncs = lab.world.counted_on_disks().syncs;
-    BOOST_TEST(syncs < 20U);
+    disk_lab single(1, 1, 1);
+    single[1].options.tuning.durability = {};
+    single.settle_shards();
+    BOOST_TEST(syncs <= single.world.counted_on_disks().syncs + 2);
     BOOST_TEST(lab.write(100));
     BOOST_TEST(lab.world.counted_on_disks().syncs - syncs <= 2U);
 }

@@ -364,7 +364,8 @@ BOOST_AUTO_TEST_CASE(a_client_that_sends_nothing_causes_no_warning) {
 
 BOOST_AUTO_TEST_CASE(subscribers_are_told_of_peers_that_join_and_leave) {
     test_cluster here;
-    const test_node& one = here.add(here.options(1));
+    test_node& one = here.add(here.options(1));
+    one.options.bootstrap_expect = 1;
     here.world.run_for(1s);
     std::vector<peer_event> seen;
     {

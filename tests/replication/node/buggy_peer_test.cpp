@@ -349,8 +349,8 @@ BOOST_FIXTURE_TEST_CASE(a_peer_without_a_raft_managed_list_cannot_keep_a_node_lo
     world.kill(two.machine());
     restart(one);
     await([&] { return !buggy->status().links.empty(); }, 5s);
-    injector.send(
-        1, codec::encode(codec::bye{static_cast<std::uint16_t>(close_reason::not_member), "go away", 0}));
+    injector.send(1,
+                  codec::encode(codec::bye{static_cast<std::uint16_t>(close_reason::banned), "go away", 0}));
     await([&] { return one.has_said("go away"); }, 1s);
     world.kill(buggy.machine());
     BOOST_TEST_REQUIRE(one->is_loading());

@@ -292,10 +292,14 @@ BOOST_AUTO_TEST_CASE(a_line_converges_even_if_no_node_is_linked_to_a_majority) {
         add_timed_types(here.add().types);
         for (std::size_t id = 2; id <= size; ++id) {
             add_timed_types(here.add_dialling({id - 1}).types);
-            for (std::size_t distant = 1; distant + 1 < id; ++distant) {
-                here.cut_link(distant, id);
-            }
         }
+        for (test_node& each : here.nodes()) {
+            each.options.directory = "/";
+        }
+        here.cut_unnamed_links();
+        here.world.run_for(2s);
+        here.shut_down();
+        here.start_machines();
         here.await_in_steps(1s, [&] {
             return std::ranges::none_of(here.nodes(),
                                         [](const test_node& each) { return each->is_loading(); });

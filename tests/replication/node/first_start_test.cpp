@@ -69,7 +69,8 @@ BOOST_FIXTURE_TEST_CASE(trap_ready_while_empty, starting_nodes) {
     world.run_for(5min);
     BOOST_TEST_REQUIRE(waits_for(one, "two.internal:7000 ("));
     BOOST_TEST(one->status().loading_obstacle == one->admin().loading_obstacle());
-    BOOST_TEST(one.has_said("keeps loading, because it has no data of its own, and waits for two.internal"));
+    BOOST_TEST(
+        one.has_said("keeps loading, because it belongs to no cluster yet, and waits for two.internal"));
     readiness_probe probe(one.machine().here(), *one);
     BOOST_TEST(to_string(probe.check()) == "loading: " + one->admin().loading_obstacle());
     count_hit(one);
@@ -126,7 +127,7 @@ BOOST_FIXTURE_TEST_CASE(empty_nodes_do_not_vouch_for_a_distant_node_that_is_down
     world.run_for(2min);
     BOOST_TEST_REQUIRE(count_open() == 0);
     BOOST_TEST(waits_for(at(6), "10.0.0.7:7000"));
-    BOOST_TEST(waits_for(at(5), "nodes "));
+    BOOST_TEST(waits_for(at(5), "a link to node "));
 
     world.start(last.machine());
     const auto is_open_only_with_data = [](const test_node& each) {
@@ -173,13 +174,13 @@ BOOST_FIXTURE_TEST_CASE(a_node_that_has_loaded_an_empty_state_vouches_for_it_aft
 }
 
 BOOST_AUTO_TEST_CASE(expected_members_are_awaited_while_dns_knows_only_the_node_itself) {
-    for (const bool is_raft_managed : {false, true}) {
+    for (const bool expects_two : {false, true}) {
         starting_nodes here;
         const auto add_member = [&]() -> const test_node& {
             test_node& added = here.add_naming({}, "/");
             added.options.peers = {"peers.internal:7000"};
-            if (is_raft_managed) {
-                added.options.raft_members.emplace();
+            if (expects_two) {
+
                 added.options.bootstrap_expect = 2;
             } else {
                 added.options.members = {1, 2};
@@ -189,7 +190,7 @@ BOOST_AUTO_TEST_CASE(expected_members_are_awaited_while_dns_knows_only_the_node_
         const test_node& one = add_member();
         here.world.name_host(one.machine(), "peers.internal");
         here.world.run_for(1min);
-        BOOST_TEST_REQUIRE(here.waits_for(one, "node 2 ("));
+        BOOST_TEST_REQUIRE(here.waits_for(one, "a link to node 2"));
         add_member();
         BOOST_TEST(here.all_open_within(5s));
     }
@@ -206,7 +207,7 @@ BOOST_AUTO_TEST_CASE(a_seed_without_peers_waits_for_the_members_that_its_options
         }
         const node_options common = seed.options;
         here.world.run_for(1min);
-        BOOST_TEST_REQUIRE(here.waits_for(seed, "node 2 ("));
+        BOOST_TEST_REQUIRE(here.waits_for(seed, "a link to node 2"));
 
         test_node& second = here.add_naming({1}, "/");
         second.options.members = common.members;
@@ -226,16 +227,22 @@ BOOST_FIXTURE_TEST_CASE(names_that_all_lead_back_to_the_node_are_no_evidence, st
     BOOST_TEST(all_open_within(4s));
 }
 
-BOOST_FIXTURE_TEST_CASE(one_lenient_node_opens_all_and_says_so, starting_nodes) {
+BOOST_FIXTURE_TEST_CASE(a_lenient_node_opens_without_a_cluster_and_says_so, starting_nodes) {
     test_node& one = add_naming({2, 3});
     one.options.life.starts_leniently = true;
     const test_node& two = add_naming({1, 3});
     world.run_for(9s);
     BOOST_TEST(count_open() == 0);
-    BOOST_TEST_REQUIRE(all_open_within(5s));
+    world.run_for(5s);
+    BOOST_TEST_REQUIRE(!one->is_loading());
     BOOST_TEST(one.has_event("lenient_start"));
     BOOST_TEST(one->status().lenient_starts == 1U);
-    BOOST_TEST(two->status().lenient_starts == 0U);
+    BOOST_TEST(waits_for(two, "10.0.0.3:7000"));
+    count_hit(one);
+
+    add_naming({1, 2});
+    BOOST_TEST_REQUIRE(all_open_within(10s));
+    BOOST_TEST((hits(two) == 1U && two->status().lenient_starts == 0U));
     // With evidence, the option is not used.
     restart_and_run(one);
     BOOST_TEST_REQUIRE(all_open_within(5s));

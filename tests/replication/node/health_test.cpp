@@ -39,7 +39,7 @@ BOOST_AUTO_TEST_CASE(a_node_is_not_ready_while_it_is_loading_or_fenced) {
     const testing::test_node& one = here.add(testing::test_cluster::options(1, {"10.0.0.2:7000"}));
     here.world.run_for(1s);
     readiness_probe probe(one.machine().here(), *one);
-    BOOST_TEST(to_string(probe.check()).starts_with("loading: it has no data of its own"));
+    BOOST_TEST(to_string(probe.check()).starts_with("loading: it belongs to no cluster yet"));
     here.add(testing::test_cluster::options(2));
     here.world.run_for(15s);
     BOOST_TEST(probe.check().is_ready());
@@ -91,7 +91,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_is_not_ready_but_those_that_take_its_shards_
     here.await(has_left);
     BOOST_TEST(has_seen_move);
     BOOST_TEST(were_all_ready);
-    BOOST_TEST(to_string(probes[3].check()).ends_with("not_member"));
+    BOOST_TEST(std::ranges::contains(probes[3].check().reasons, unready_reason::not_member));
 }
 
 BOOST_AUTO_TEST_CASE(shards_that_wait_for_a_missing_member_delay_readiness_only_for_a_while) {

@@ -1,4 +1,4 @@
-// Nodes leave a Raft-managed member list, and hand over their data, their shards and their votes.
+// Nodes leave the member list, and hand over their data, their shards and their votes.
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/causal.hpp>
 #include <phoenix/replication/consistency.hpp>
@@ -289,7 +289,9 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_also_hands_over_the_writes_that_it_has_ackno
     here.world.run_for(7s);
 
     // Nodes 1 and 2 become a majority of the other members. Both have the early write, but node 2 lacks the late one.
-    BOOST_TEST(here.await(here[1], list_of(here[1]).remove(4, departure::with_loss)).is_ok());
+    BOOST_TEST(
+        here.await(here[1], list_of(here[1]).remove(4, departure::with_loss, 10s, removal_mode::forced))
+            .is_ok());
     BOOST_TEST(is_outcome(here.await(leaving, list_of(leaving).leave(2s)), unknown, "too few members have"));
     here.world.rejoin(here.machine(2));
     BOOST_TEST(here.await(leaving, list_of(leaving).leave()).is_ok());
@@ -407,15 +409,13 @@ BOOST_AUTO_TEST_CASE(the_last_two_nodes_with_data_on_disk_do_not_rely_on_a_newco
     BOOST_TEST(here.await(newcomer, list_of(newcomer).leave()).is_ok());
     here.world.kill(newcomer.machine());
     newcomer.options.directory += "-new";
-    put(here[5], "last");
     here.world.run_for(1s);
-    // The voters get all three requests at once. The newcomer cannot even save the list that admits it.
-    for (const std::size_t id : {1, 2, 3}) {
-        here.world.stall_disk(here.machine(id), 900ms);
-    }
     here.world.start(newcomer.machine());
-    here.world.run_for(500ms);
+    // The newcomer cannot even save the list that admits it.
+    here.await([&] { return listed_by(here[1]).size() == 6; });
     here.world.stall_disk(newcomer.machine(), 8s);
+    put(here[5], "last");
+    here.world.run_for(500ms);
     std::optional<result<std::uint64_t>> other;
     here.spawn(here[5], list_of(here[5]).leave(30s), &other);
     BOOST_TEST(
@@ -711,7 +711,9 @@ BOOST_AUTO_TEST_CASE(a_removed_node_that_leaves_does_not_bring_back_the_objects_
     here.world.isolate(absent.machine());
     here.world.run_for(7s);
     BOOST_TEST_REQUIRE(absent->status().has.empty());
-    BOOST_TEST(here.await(here[1], list_of(here[1]).remove(2, departure::with_loss)).is_ok());
+    BOOST_TEST(
+        here.await(here[1], list_of(here[1]).remove(2, departure::with_loss, 10s, removal_mode::forced))
+            .is_ok());
     for (int i = 0; i < 20; ++i) {
         here[1]->open<names>(key(i)).remove();
     }

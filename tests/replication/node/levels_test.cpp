@@ -50,7 +50,9 @@ public:
             made.tuning.durability.journal.sync_interval = 1h;
             made.tuning.durability.snapshot_after_bytes = 65'536;
         }
-        cut_unnamed_links();
+        if (settings.is_line) {
+            cut_unnamed_links();
+        }
         world.run_for(12s);
     }
 
@@ -211,18 +213,23 @@ BOOST_AUTO_TEST_CASE(a_node_that_has_met_none_of_its_peers_is_no_majority) {
     levels_lab lab({});
     lab.world.isolate(lab.machine(1));
     lab[1].options.life.starts_leniently = true;
-    lab.power_cycle(1);
-    lab.until_open(1);
-    const std::string alone =
-        "level not met: acknowledged by 1; missing none; this node does not know all members yet";
-    BOOST_TEST(lab.write(1, consistency_level::majority) == alone);
-    BOOST_TEST(lab.read(1, consistency_level::majority) == alone);
+    for (const std::vector<node_id>& members : {std::vector<node_id>(), {1, 2, 3}}) {
+        lab[1].options.members = members;
+        lab.power_cycle(1);
+        lab.until_open(1);
+        BOOST_TEST(
+            lab.write(1, consistency_level::majority).contains("belongs to no cluster yet, and waits for"));
+        BOOST_TEST(lab.read(1, consistency_level::all).contains("belongs to no cluster yet, and waits for"));
+        BOOST_TEST(lab.hits(1) == 0U, "a rejected write is not made");
+    }
 
-    lab[1].options.members = {1, 2, 3};
-    lab.power_cycle(1);
-    BOOST_TEST(lab.write(1, consistency_level::majority) == "level not met: acknowledged by 1; missing 2, 3");
-
-    BOOST_TEST(is_met(levels_lab({.count = 1}).write(1, consistency_level::majority)));
+    levels_lab lone({.count = 1});
+    BOOST_TEST(lone.write(1, consistency_level::majority).contains("set bootstrap_expect to 1"));
+    BOOST_TEST(is_met(lone.write(1, consistency_level::local)));
+    lone[1].options.bootstrap_expect = 1;
+    lone.power_cycle(1);
+    lone.until_open(1);
+    BOOST_TEST(is_met(lone.write(1, consistency_level::majority)));
 }
 
 BOOST_AUTO_TEST_CASE(a_restarted_node_without_a_disk_does_not_count_for_what_it_lost) {

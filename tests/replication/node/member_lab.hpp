@@ -1,4 +1,4 @@
-// Nodes with a Raft-managed member list, on simulated machines.
+// Nodes that join and leave the member list, on simulated machines.
 #pragma once
 
 #include <phoenix/crdt/or_set.hpp>

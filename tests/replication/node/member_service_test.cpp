@@ -18,20 +18,6 @@
 
 namespace phoenix::replication::listed {
 
-namespace {
-
-net::task<> until_voter(const member_service* members) {
-    while (members->status().voters.empty()) {
-        co_await net::sleep_for(10us);
-    }
-}
-
-net::task<> found_until_group_exists(member_service* members, std::optional<result<std::uint64_t>>* into) {
-    co_await net::when_any(testing::keep_result(members->bootstrap(), into), until_voter(members));
-}
-
-} // namespace
-
 BOOST_AUTO_TEST_SUITE(member_service_test)
 
 BOOST_AUTO_TEST_CASE(a_newcomer_needs_only_the_address_of_any_member) {
@@ -59,8 +45,8 @@ BOOST_AUTO_TEST_CASE(a_newcomer_keeps_its_own_data_however_long_it_waits_to_join
     put(third, "early");
     here.world.run_for(2s);
 
-    // Without a link to the leader, node 3 cannot join. It still tells node 2 that its first process has ended.
-    here.cut_link(1, 3);
+    // While node 1 is away, node 3 cannot join. It still tells node 2 that its first process has ended.
+    here.partition({1});
     third.options.peers = {here[2].address()};
     here.restart_at_once(third);
     here.world.run_for(20s);
@@ -89,64 +75,52 @@ BOOST_AUTO_TEST_CASE(outdated_lists_do_not_pile_up_in_memory) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(without_a_quorum_members_replicate_but_a_newcomer_gets_nothing) {
+BOOST_AUTO_TEST_CASE(while_a_member_is_down_a_newcomer_serves_but_does_not_count) {
     lab here;
     here.bootstrap({disk, disk, memory});
+    put(here[1], "early");
     here.world.kill(here.machine(2));
-    here.world.kill(here.machine(3));
-    // Both lose their objects.
-    here[1].options.life.starts_leniently = here[4].options.life.starts_leniently = true;
-    here.restart(here[1]);
-    here.restart(here[4]);
-    here.world.run_for(11s);
-    put(here[1], "secret");
 
     const test_node& newcomer = here.add_host(memory, &here[4]);
-    BOOST_TEST(is_outcome(here.await(newcomer, list_of(newcomer).until_joined(20s)), unknown, "the voters"));
-    BOOST_TEST(holds(here[4], "secret"));
-    BOOST_TEST(!holds(newcomer, "secret"));
-    BOOST_TEST(newcomer->is_loading());
+    BOOST_TEST(
+        is_outcome(here.await(newcomer, list_of(newcomer).until_joined(20s)), unknown, "no link to node 2"));
+    BOOST_TEST((holds(newcomer, "early") && !newcomer->is_loading()));
+    BOOST_TEST(has_logged(newcomer, "joining_delayed"));
+    BOOST_TEST(newcomer.has_said("no link to node 2: start or remove that member"));
+    const auto read = here.await(newcomer, newcomer->read_barrier(consistency_level::majority));
+    BOOST_TEST(to_string(read.value) == "acknowledged by 1, 3, 4; missing 2");
 
     here.world.start(here.machine(2));
     here.world.run_for(8s);
-    BOOST_TEST(holds(newcomer, "secret"));
-    BOOST_TEST(!newcomer->is_loading());
+    BOOST_TEST(listed_by(newcomer) == (ids{1, 2, 3, 4, 5}));
 }
 
-BOOST_AUTO_TEST_CASE(a_newcomer_that_cannot_reach_the_leader_warns_and_names_it) {
+BOOST_AUTO_TEST_CASE(a_newcomer_reaches_the_leader_through_a_relay) {
     lab here;
     here.bootstrap({memory});
     testing::cut(*here[1], 3);
     const test_node& newcomer = here.add_host(memory, &here[2]);
     here.world.run_for(30s);
-    BOOST_TEST(has_logged(newcomer, "joining_delayed"));
-    BOOST_TEST(newcomer.has_said("no connection to node 1"));
-    BOOST_TEST(!has_logged(here[2], "joining_delayed"));
-
-    testing::heal(*here[1], 3);
-    here.world.run_for(30s);
     BOOST_TEST(listed_by(newcomer) == (ids{1, 2, 3}));
 }
 
-BOOST_AUTO_TEST_CASE(a_running_cluster_changes_to_a_raft_managed_list_one_node_at_a_time) {
+BOOST_AUTO_TEST_CASE(only_a_node_that_the_option_members_names_is_added) {
     lab here;
-    const test_node& first = here.add_host(disk);
-    test_node& second = here.add_host(no_service, &first);
-    put(second, "old");
-    here.world.run_for(4s);
-    BOOST_TEST(holds(first, "old"));
-    BOOST_TEST(is_outcome(here.await(first, list_of(first).bootstrap()), rejected, "node 2 is not linked"));
+    here.common.members = {1, 2};
+    test_node& first = here.add_host(disk_with_data);
+    here.add_host(disk_with_data, &first);
+    here.common.members = {};
+    const test_node& third = here.add_host(memory, &first);
+    here.world.run_for(15s);
+    BOOST_TEST(listed_by(third) == (ids{1, 2}));
 
-    equip(second, memory);
-    here.restart(second);
-    here.world.run_for(1s);
-    BOOST_TEST(is_outcome(here.await(second, list_of(second).bootstrap()), rejected, "without a disk"));
-    BOOST_TEST(here.await(first, list_of(first).bootstrap()).value == 1U);
-    BOOST_TEST(listed_by(first) == (ids{1, 2}));
-
-    const test_node& stranger = here.add_host(no_service, &first);
-    BOOST_TEST(holds(second, "old"));
-    BOOST_TEST(!holds(stranger, "old"));
+    // Editing the option adds the node, and removes nobody.
+    for (const node_id id : {1, 2}) {
+        here[id].options.members = {id, 3};
+        here.restart(here[id]);
+        here.world.run_for(10s);
+    }
+    BOOST_TEST(listed_by(third) == (ids{1, 2, 3}));
 }
 
 BOOST_AUTO_TEST_CASE(a_newcomer_keeps_loading_while_its_only_peer_is_down) {
@@ -243,25 +217,28 @@ BOOST_AUTO_TEST_CASE(one_refusal_does_not_keep_a_restarted_majority_loading) {
     BOOST_TEST(holds(first, "old"));
 }
 
-BOOST_AUTO_TEST_CASE(a_node_without_the_service_keeps_loading_while_it_is_refused) {
+BOOST_AUTO_TEST_CASE(two_nodes_without_disks_survive_being_restarted_in_turn) {
     lab here;
-    here.bootstrap({memory});
-    const test_node& stranger = here.add_host(no_service, &here[1]);
-    here.world.run_for(15s);
-    BOOST_TEST(stranger->is_loading());
-    // In some attempts, the reset of the connection overtakes the reason.
-    const auto knows_reason = [&] {
-        return stranger->status().targets.at(0).failure.contains("Node 3 does not take part");
-    };
-    BOOST_TEST(here.world.run_until(knows_reason, 15s));
-
-    here.world.kill(here.machine(1));
-    here.world.run_for(15s);
-    BOOST_TEST(stranger->is_loading());
+    here.add_host(no_service).options.peers = {here.address_of(2)};
+    here.add_host(no_service, &here[1]);
+    put(here[1], "first");
+    for (std::size_t round = 0; round < 100; ++round) {
+        test_node& restarted = here[1 + round % 2];
+        here.restart(restarted, round % 3 == 0 ? net::sim::ending::stopped : net::sim::ending::killed);
+        here.await([&] { return restarted.is_running() && !restarted->is_loading(); });
+        BOOST_TEST_REQUIRE(holds(restarted, "first"));
+        BOOST_TEST_REQUIRE(
+            here.await(restarted, restarted->write_barrier(consistency_level::majority)).is_ok());
+        here.world.run_for(round % 5 * 200ms);
+    }
+    // The list can still change.
+    const test_node& third = here.add_host(no_service, &here[1]);
+    BOOST_TEST(here.await(third, list_of(third).until_joined()).is_ok());
 }
 
 BOOST_AUTO_TEST_CASE(only_one_list_is_founded_if_all_nodes_try_at_once) {
     lab here;
+    here.common.bootstrap_delay = 2s;
     here.add_host(memory);
     for (std::size_t id = 2; id <= 4; ++id) {
         const test_node& added = here.add_host(disk, &here[1]);
@@ -270,64 +247,58 @@ BOOST_AUTO_TEST_CASE(only_one_list_is_founded_if_all_nodes_try_at_once) {
         }
     }
     here.world.run_for(1s);
-    BOOST_TEST(is_outcome(here.await(here[2], list_of(here[2]).remove(9)), rejected, "no member list"));
+    BOOST_TEST(
+        is_outcome(here.await(here[2], list_of(here[2]).remove(9)), rejected, "has never been a member"));
     std::array<std::optional<result<std::uint64_t>>, 3> found;
     for (std::size_t id = 2; id <= 4; ++id) {
         here.spawn(here[id], list_of(here[id]).bootstrap(), &found.at(id - 2));
     }
     here.world.run_for(3s);
-    BOOST_TEST(is_outcome(found[0].value(), ok, ""));
-    BOOST_TEST(is_outcome(found[1].value(), rejected, "only node 2 can bootstrap"));
-    BOOST_TEST(is_outcome(found[2].value(), rejected, "only node 2 can bootstrap"));
+    for (std::size_t id = 2; id <= 4; ++id) {
+        BOOST_TEST(is_outcome(found.at(id - 2).value(), ok, ""));
+        BOOST_TEST(list_of(here[id]).status().cluster_id == list_of(here[1]).status().cluster_id);
+    }
     BOOST_TEST(list_of(here[4]).status().voters == (ids{2, 3, 4}));
 }
 
-BOOST_AUTO_TEST_CASE(a_node_whose_founding_was_overtaken_becomes_a_voter) {
+BOOST_AUTO_TEST_CASE(a_node_that_waits_to_be_added_can_take_over_if_all_members_die) {
     lab here;
-    const test_node& first = here.add_host(disk);
-    const test_node& second = here.add_host(disk);
-    BOOST_TEST(here.await(first, list_of(first).bootstrap()).is_ok());
-    // A bootstrapping creates the Raft group first, and then commits the list.
-    std::optional<result<std::uint64_t>> fenced;
-    second.machine().here().spawn(found_until_group_exists(&list_of(second), &fenced));
-    here.world.run_for(1s);
-    BOOST_REQUIRE(!fenced && list_of(second).status().voters == ids{2});
-
-    second->admin().dial(first.address());
+    here.bootstrap({memory});
+    put(here[1], "early");
+    here.world.kill(here.machine(2));
+    const test_node& heir = here.add_host(disk, &here[1]);
     here.world.run_for(5s);
-    BOOST_TEST(list_of(second).status().voters == (ids{1, 2}));
-    BOOST_TEST(here.await(first, list_of(first).leave()).is_ok());
+    here.world.kill(here.machine(1));
+    here.world.run_for(1s);
+    for (const node_id gone : {1, 2}) {
+        BOOST_TEST(
+            here.await(heir, list_of(heir).remove(gone, departure::with_loss, 10s, removal_mode::forced))
+                .is_ok());
+    }
+    BOOST_TEST(listed_by(heir) == ids{3});
+    BOOST_TEST(holds(heir, "early"));
 }
 
-BOOST_AUTO_TEST_CASE(a_new_list_can_be_founded_beside_the_remains_of_a_lost_group) {
+BOOST_AUTO_TEST_CASE(a_lost_group_is_created_again_once_all_members_are_linked) {
     lab here;
-    here.common.bootstrap_expect = 3;
-    const test_node& first = here.add_host(disk);
-    const test_node& second = here.add_host(disk, &first);
-    here.add_host(disk, &first)->admin().dial(second.address());
-    // The group is lost before it has committed a list.
-    here.await([&] { return list_of(first).status().voters.size() == 3; });
-    here.world.run_for(5ms);
-    BOOST_REQUIRE(list_of(first).status().number == 0);
-    for (test_node& each : here.nodes()) {
-        each.options.peers = {here[1].address(), here[2].address(), here[3].address()};
-        each.options.bootstrap_expect = 0;
-        here.world.kill(each.machine());
+    here.bootstrap({disk, disk});
+    const std::uint64_t before = list_of(here[1]).status().number;
+    for (const std::size_t id : {2, 3}) {
+        here.world.kill(here.machine(id));
     }
-    use_directory(here[2], "/second");
-    use_directory(here[3], "/second");
-    here.start_machines();
-    here.world.run_for(2s);
-
-    BOOST_TEST(is_outcome(here.await(first, list_of(first).bootstrap()), ok, ""));
-    BOOST_TEST(has_logged(first, "raft_group_discarded"));
-    here.world.run_for(3s);
+    for (const std::size_t id : {2, 3}) {
+        use_directory(here[id], "/second");
+        here.world.start(here.machine(id));
+        here.world.run_for(5s);
+        BOOST_TEST((list_of(here[1]).status().number >= before + 1'000'000) == (id == 3));
+    }
     BOOST_TEST(list_of(here[3]).status().voters == (ids{1, 2, 3}));
 }
 
 BOOST_AUTO_TEST_CASE(a_list_whose_file_is_lost_returns_from_the_log_of_its_group) {
     lab here;
     here.bootstrap({disk, disk});
+    const std::uint64_t cluster = list_of(here[1]).status().cluster_id;
     for (test_node& each : here.nodes()) {
         each.options.peers = {here[1].address(), here[2].address(), here[3].address()};
         each.prepare = [&each] {
@@ -340,9 +311,7 @@ BOOST_AUTO_TEST_CASE(a_list_whose_file_is_lost_returns_from_the_log_of_its_group
     here.start_machines();
     here.world.run_for(6s);
 
-    BOOST_TEST(is_outcome(here.await(here[1], list_of(here[1]).bootstrap()), rejected, "already has"));
-    BOOST_TEST(here.await(here[1], list_of(here[1]).recover()).is_ok());
-    here.world.run_for(3s);
+    BOOST_TEST(list_of(here[3]).status().cluster_id == cluster);
     BOOST_TEST(list_of(here[3]).status().voters == (ids{1, 2, 3}));
 }
 
@@ -390,12 +359,11 @@ BOOST_AUTO_TEST_CASE(a_founder_with_an_emptied_disk_founds_no_second_list) {
     here.world.isolate(first.machine());
     here.restart(first);
     here.world.run_for(11s);
-    BOOST_TEST(is_outcome(here.await(first, list_of(first).bootstrap()), rejected, "found none to 10.0.0.2"));
+    BOOST_TEST(is_outcome(here.await(first, list_of(first).bootstrap()), unknown, "waits for 10.0.0.2"));
 
     here.world.rejoin(first.machine());
     here.world.run_for(10s);
-    BOOST_TEST(
-        is_outcome(here.await(first, list_of(first).bootstrap()), rejected, "already has member list"));
+    BOOST_TEST(here.await(first, list_of(first).bootstrap()).value == list_of(here[2]).status().number);
     BOOST_TEST(list_of(first).status().voters == (ids{1, 2, 3}));
 }
 
@@ -407,13 +375,14 @@ BOOST_AUTO_TEST_CASE(a_founder_with_an_emptied_disk_and_no_peers_waits_until_the
     here.world.run_for(1s);
     here.world.kill(first.machine());
     use_directory(first, "/second");
+    first.options.bootstrap_delay = node_options().bootstrap_delay;
     here.world.run_for(8s);
     here.world.start(first.machine());
-    here.world.run_for(10ms);
+    here.await([&] { return first.is_running(); });
     BOOST_TEST_REQUIRE(first.links() == 0U);
 
-    BOOST_TEST(
-        is_outcome(here.await(first, list_of(first).bootstrap()), rejected, "already has member list"));
+    BOOST_TEST(here.await(first, list_of(first).bootstrap()).is_ok());
+    BOOST_TEST(list_of(first).status().cluster_id == list_of(here[2]).status().cluster_id);
     here.world.run_for(5s);
     BOOST_TEST(holds(first, "old"));
 }
@@ -429,7 +398,7 @@ BOOST_AUTO_TEST_CASE(nodes_of_separately_founded_lists_exchange_nothing) {
     other->admin().dial(here[1].address());
     here.world.run_for(5s);
     BOOST_TEST((!holds(other, "ours") && !holds(here[1], "theirs")));
-    BOOST_TEST((other.has_said("bootstrapped separately") && here[1].has_said("bootstrapped separately")));
+    BOOST_TEST((other.has_said("founded separately") && here[1].has_said("founded separately")));
     BOOST_TEST(other.links() == 0U);
     BOOST_TEST(listed_by(other) == ids{3});
     BOOST_TEST(listed_by(here[1]) == (ids{1, 2}));
@@ -453,7 +422,6 @@ BOOST_AUTO_TEST_CASE(voters_find_each_other_after_all_of_them_have_moved) {
         BOOST_TEST(each.address == here[each.node].address());
         BOOST_TEST(here[each.node].links() == 3U);
     }
-    BOOST_TEST(here[4]->status().targets.size() == 4U); // the new addresses, and its configured peer
 }
 
 BOOST_AUTO_TEST_CASE(a_node_gets_no_vote_while_the_list_that_removes_it_waits_for_the_disk) {
@@ -480,35 +448,23 @@ BOOST_AUTO_TEST_CASE(a_node_gets_no_vote_while_the_list_that_removes_it_waits_fo
     BOOST_TEST(listed_by(here.add_host(memory, &here[2])) == (ids{1, 2, 4}));
 }
 
-BOOST_AUTO_TEST_CASE(a_node_that_was_met_but_has_missed_the_first_list_can_be_removed) {
-    // The node must arrive after the list is committed, and before it is saved. So the disk stalls ever later.
-    for (net::nanoseconds delay = 0us; delay < 20ms; delay += 100us) {
-        lab here;
-        const test_node& first = here.add_host(disk);
-        here.world.run_for(2s);
-        std::optional<result<std::uint64_t>> founded;
-        here.spawn(first, list_of(first).bootstrap(), &founded);
-        while (!founded && list_of(first).status().leader != 1) {
-            here.world.run_for(100us);
-        }
-        here.world.run_for(delay);
-        here.world.stall_disk(first.machine(), 1500ms);
-        test_node& guest = here.add_host(memory, &first);
-        here.world.kill(guest.machine());
-        here.world.run_for(30s);
-        if (listed_by(first) != ids{1}) {
-            continue;
-        }
-        BOOST_TEST_REQUIRE(first->status().gc.fold_blocked_by == 2U);
-        BOOST_TEST(here.await(first, list_of(first).remove(2)).reason == "");
-        here.world.run_for(30s);
-        BOOST_TEST(first->status().gc.fold_blocked_by == 0U);
-        here.restart(guest);
-        here.world.run_for(15s);
-        BOOST_TEST(listed_by(first) == (ids{1, 2}));
-        return;
-    }
-    BOOST_FAIL("expected a stall that lets the node miss the list");
+BOOST_AUTO_TEST_CASE(a_known_node_that_is_no_member_can_be_removed) {
+    lab here;
+    here.common.members = {1};
+    const test_node& first = here.add_host(disk_with_data);
+    here.common.members = {};
+    test_node& passing = here.add_host(memory, &first);
+    here.world.run_for(2s);
+    here.world.kill(passing.machine());
+    here.restart(first);
+    here.world.run_for(30s);
+    BOOST_TEST_REQUIRE(first->status().gc.fold_blocked_by == 2U);
+    BOOST_TEST(here.await(first, list_of(first).remove(2)).reason == "");
+    here.world.run_for(30s);
+    BOOST_TEST(first->status().gc.fold_blocked_by == 0U);
+    here.restart(passing);
+    here.world.run_for(15s);
+    BOOST_TEST((passing.is_linked(1) && !passing->is_loading()));
 }
 
 BOOST_AUTO_TEST_CASE(an_absent_member_blocks_forgetting_until_it_is_removed_and_then_returns_only_empty) {
@@ -579,10 +535,11 @@ BOOST_AUTO_TEST_CASE(a_surviving_voter_recovers_the_list) {
     here.world.kill(here.machine(2));
     here.world.run_for(1s);
     BOOST_TEST(
-        is_outcome(here.await(survivor, list_of(survivor).remove(1)), unknown, "no link to node 1, 2"));
+        is_outcome(here.await(survivor, list_of(survivor).remove(1)), rejected, "no link to node 1, 2"));
 
     BOOST_TEST(here.await(survivor, list_of(survivor).recover()).value >= 1'000'000U);
-    BOOST_TEST(here.await(here[4], list_of(here[4]).remove(1, departure::for_good)).is_ok());
+    BOOST_TEST(here.await(here[4], list_of(here[4]).remove(1, departure::for_good, 10s, removal_mode::forced))
+                   .is_ok());
     BOOST_TEST(here.await(here[4], list_of(here[4]).remove(2, departure::for_good)).is_ok());
     BOOST_TEST(listed_by(here.add_host(disk, &here[4])) == (ids{3, 4, 5}));
     BOOST_TEST(list_of(survivor).status().voters == (ids{3, 5}));
@@ -600,24 +557,22 @@ BOOST_AUTO_TEST_CASE(two_survivors_that_both_recover_choose_different_numbers) {
     BOOST_TEST(second.value != third.value);
 }
 
-BOOST_AUTO_TEST_CASE(a_removal_succeeds_if_a_recovered_list_has_never_had_the_node) {
+BOOST_AUTO_TEST_CASE(a_forced_removal_recovers_the_list_even_at_a_member_without_a_vote) {
     lab here;
-    here.bootstrap({disk, disk, memory});
-    const test_node& survivor = here[3];
-    here.world.kill(survivor.machine());
-    here.add_host(memory, &here[1]);
-    BOOST_TEST(listed_by(here[4]) == (ids{1, 2, 3, 4, 5}));
-    for (const std::size_t id : {1, 2, 5}) {
-        here.world.kill(here.machine(id));
+    here.bootstrap({disk, disk, disk});
+    here.world.kill(here.machine(1));
+    here.world.kill(here.machine(2));
+    here.world.kill(here.machine(3));
+    here.world.run_for(1s);
+    const test_node& survivor = here[4];
+    BOOST_TEST(is_outcome(here.await(survivor, list_of(survivor).remove(1)), rejected, "force the removal"));
+    for (const node_id gone : {1, 2, 3}) {
+        BOOST_TEST(here.await(survivor,
+                              list_of(survivor).remove(gone, departure::with_loss, 10s, removal_mode::forced))
+                       .is_ok());
     }
-    here.world.isolate(survivor.machine());
-    here.world.start(survivor.machine());
-    here.world.run_for(6s);
-    BOOST_TEST(here.await(survivor, list_of(survivor).recover()).is_ok());
-
-    here.world.after(1s, [&] { here.world.rejoin(survivor.machine()); });
-    BOOST_TEST(here.await(here[4], list_of(here[4]).remove(5, departure::with_loss, 30s)).is_ok());
-    BOOST_TEST(listed_by(here[4]) == (ids{1, 2, 3, 4}));
+    BOOST_TEST(list_of(survivor).status().voters == ids{4});
+    BOOST_TEST(here.await(survivor, survivor->write_barrier(consistency_level::majority)).is_ok());
 }
 
 BOOST_AUTO_TEST_CASE(the_failure_detector_watches_the_members_of_a_raft_managed_list) {

@@ -52,6 +52,7 @@ inline node_options options_of_node(node_id id) {
     options.tuning.loading.links_max = std::chrono::minutes(1);
     options.tuning.loading.links_max_beside_open = std::chrono::milliseconds(50);
     options.life.handover_max = std::chrono::milliseconds(20);
+    options.bootstrap_delay = std::chrono::milliseconds(20);
     return options;
 }
 

@@ -98,7 +98,7 @@ net::task<> dial_each_other(node_lab& here, net::nanoseconds between) {
     here.expect("both ends have the same single session", [&] {
         const node_status ours = a->status();
         const node_status theirs = b->status();
-        return ours.links.size() == 1 && theirs.links.size() == 1 &&
+        return !a->is_loading() && !b->is_loading() && ours.links.size() == 1 && theirs.links.size() == 1 &&
                ours.links[0].dialled != theirs.links[0].dialled;
     });
     co_await here.expected();
@@ -237,7 +237,7 @@ net::task<> one_id_twice(node_lab& here, node_log& log) {
     options.peers = {a.address()};
     loopback_node& early = here.start(options);
     early.count(1);
-    here.expect("linked", [&] { return a.counted() == 1; });
+    here.expect("linked", [&] { return a.counted() == 1 && !early->is_loading(); });
     co_await here.expected();
     loopback_node& late = here.start(options);
     here.expect("the earlier process knows that it was fenced", [&] { return early->admin().is_fenced(); });

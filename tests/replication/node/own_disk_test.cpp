@@ -134,6 +134,7 @@ using rights = crdt::bounded_counter<0>;
 struct early_start : test_cluster {
     early_start() {
         one.options.directory = "/data";
+        one.options.bootstrap_expect = 1;
         one.options.tuning.durability.journal.segment_bytes = 16'384;
         one.types = type_registry();
         one.types.add<replication::counter>();

@@ -47,7 +47,7 @@ public:
             }
         }
         cut_unnamed_links();
-        world.run_for(5s);
+        world.run_for(15s);
     }
 
     void count(node_id id, const std::string& key = "hits") const {
@@ -214,11 +214,12 @@ BOOST_AUTO_TEST_CASE(the_lag_counts_the_changes_of_all_nodes_and_the_age_of_the_
 }
 
 BOOST_AUTO_TEST_CASE(the_lag_includes_evicted_batches_and_members_that_were_never_seen) {
-    partial_mesh lab(pair_of_nodes, [](node_options& options) {
-        options.members = {1, 2, 3};
-        options.life.starts_leniently = true;
-        options.tuning.delta.buffer_batches_max = 4;
-    });
+    partial_mesh lab({{2}, {1}, {1, 2}},
+                     [](node_options& options) { options.tuning.delta.buffer_batches_max = 4; });
+    // The new process of node 1 hears of node 3 only from the list.
+    lab.world.kill(lab.machine(3));
+    lab.restart(lab[1]);
+    lab.world.run_for(5s);
     for (int batch = 0; batch < 20; ++batch) {
         lab.count(2, "a");
         lab.count(2, "b");

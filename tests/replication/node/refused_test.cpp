@@ -1,4 +1,4 @@
-// Clusters that were bootstrapped separately stay apart, and a node that its peers refuse is not ready.
+// Clusters that were founded separately stay apart, and a node that its peers refuse is not ready.
 #include <phoenix/replication/health.hpp>
 #include <phoenix/replication/raft/kv.hpp>
 
@@ -26,9 +26,12 @@ namespace {
 /// Two clusters with one name and secret, and the ids 1 to 3 in each. The second is on the machines 4 to 6.
 struct twin_lab : lab {
     twin_lab() {
+        while (nodes().size() < 6) {
+            world.kill(add_host(disk_with_data).machine());
+        }
         for (const std::size_t first : {1, 4}) {
             for (node_id id = 1; id <= 3; ++id) {
-                test_node& added = add_host(disk_with_data);
+                test_node& added = at(first + id - 1);
                 added.options.id = id;
                 added.options.bootstrap_expect = 3;
                 added.options.peers = {address_of(first), address_of(first + 1), address_of(first + 2)};
@@ -110,7 +113,7 @@ BOOST_AUTO_TEST_CASE(twin_clusters_with_the_default_member_list_are_told_apart_b
             here.restart(here[5]);
         }
         here.world.run_for(30s);
-        BOOST_TEST(here[1].has_said("bootstrapped separately"));
+        BOOST_TEST(here[1].has_said("founded separately"));
         BOOST_TEST((here[2]->self() == before));
         here[5]->admin().stop_dialling(here[1].address());
         here[5].options.peers = here.addresses_from(4);
@@ -172,11 +175,12 @@ BOOST_FIXTURE_TEST_CASE(a_twin_cluster_takes_no_votes_and_no_links, twin_lab) {
     for (const std::size_t number : {1, 2, 3}) {
         BOOST_TEST(
             (before[number - 1] == std::pair(at(number)->self(), at(number)->status().sessions.sessions)));
-        BOOST_TEST(at(number).has_said("bootstrapped separately"));
+        BOOST_TEST(at(number).has_said("founded separately"));
         BOOST_TEST(readiness_text(at(number + 3)) == "ready");
     }
     const cluster_health health = await(at(1), check_health(*at(1)));
-    BOOST_TEST((health.level == health_level::ok), health.summary);
+    BOOST_TEST((health.level == health_level::degraded));
+    BOOST_TEST(health.summary.contains("meets another cluster of the same name"), health.summary);
     BOOST_TEST(list_of(at(1)).status().number == list);
     add_host(memory, &at(1));
     BOOST_TEST(await(at(7), list_of(at(7)).until_joined()).is_ok());
@@ -216,6 +220,7 @@ BOOST_FIXTURE_TEST_CASE(a_node_with_only_the_addresses_of_a_twin_cluster_is_not_
 
 BOOST_FIXTURE_TEST_CASE(blank_nodes_that_dial_both_clusters_join_one_and_bridge_nothing, twin_lab) {
     // Each of the first two is linked to the other before it learns of a cluster.
+    common.bootstrap_delay = 1h;
     test_node& left = add_host(memory);
     test_node& right = add_host(disk, &left);
     world.run_for(5s);

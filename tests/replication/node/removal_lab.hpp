@@ -22,7 +22,7 @@ inline net::task<> store_placed_names(placed_counters* through, int keys, int* s
     }
 }
 
-/// A cluster with or without a Raft-managed list. All nodes keep their objects on disk.
+/// A cluster that is founded by hand, or by itself. All nodes keep their objects on disk.
 struct removal_lab : lab {
     void start(std::size_t count, bool uses_raft) {
         has_raft = uses_raft;

@@ -262,7 +262,7 @@ BOOST_AUTO_TEST_CASE(a_member_that_hears_of_a_ban_late_closes_its_link_to_the_ba
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_node_that_is_no_longer_configured_can_be_forgotten_for_good) {
+BOOST_AUTO_TEST_CASE(a_node_that_the_option_members_no_longer_names_stays_until_it_is_removed) {
     removal_lab here;
     here.factor = 1;
     here.start(3, false);
@@ -275,8 +275,8 @@ BOOST_AUTO_TEST_CASE(a_node_that_is_no_longer_configured_can_be_forgotten_for_go
     };
     configure({1, 2, 3});
     here.switch_off({3});
-    BOOST_TEST(is_outcome(here.remove(1, 3, departure::for_good), rejected, "the members are configured"));
     configure({1, 2});
+    BOOST_TEST(listed_by(here[1]) == (ids{1, 2, 3}));
     BOOST_TEST(is_outcome(here.remove(1, 3, departure::for_good), rejected, "may lose all data"));
     BOOST_TEST(here.remove(1, 3, departure::with_loss).is_ok());
     here.world.start(here.machine(3));

@@ -37,7 +37,8 @@ void count(const test_node& peer) {
 
 BOOST_AUTO_TEST_CASE(a_starting_node_waits_three_seconds_for_a_missing_peer_if_another_peer_is_ready) {
     test_cluster here;
-    const test_node& one = here.add(here.options(1));
+    test_node& one = here.add(here.options(1));
+    one.options.bootstrap_expect = 1;
     BOOST_TEST(here.world.run_until([&] { return is_open(one); }, 4s));
     const test_node& two = here.add(here.options(2, {"10.0.0.1:7000", "10.0.0.99:7000"}));
     here.world.run_for(2900ms);

@@ -222,9 +222,11 @@ net::task<> replayed(node_lab& here, node_log&) {
 }
 
 net::task<> half_open(node_lab& here, node_log& log) {
-    loopback_node& a = here.start(impatient_node(1));
+    node_options options = impatient_node(1);
+    options.members = {1}; // a later founding would replace the link
+    loopback_node& a = here.start(options);
     relay between(here.loop(), *a->local_endpoint());
-    node_options options = impatient_node(2);
+    options = impatient_node(2);
     options.peers = {between.address()};
     loopback_node& b = here.start(options);
     here.expect("linked", [&] { return a.links() == 1 && b.links() == 1; });

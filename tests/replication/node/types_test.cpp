@@ -146,7 +146,7 @@ net::task<> upgrade_twice_without_a_member(node_lab& here, node_log& /*log*/) {
         [](auto& state, auto& me) { return state.increment(me, 3); });
     here.expect("the change arrives", [&] {
         return (*two)->open<crdt::grow_counter>("hits")->value() == 3 &&
-               absent->open<crdt::grow_counter>("hits")->value() == 3;
+               absent->open<crdt::grow_counter>("hits")->value() == 3 && !absent->is_loading();
     });
     co_await here.expected();
     co_await here.stop(absent);

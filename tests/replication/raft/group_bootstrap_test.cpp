@@ -63,8 +63,9 @@ void empty_disks(service_lab& here, const node_ids& nodes) {
 /// Nodes 1 and 2 have made their promises. Node 3 is still writing its own.
 struct promising_lab : service_lab {
     promising_lab() : service_lab(expecting(3)) {
-        world.stall_disk(machine(3), 3s);
-        world.run_for(2s);
+        await([this] { return at(3)->admin().members()->status().number != 0; });
+        world.stall_disk(machine(3), 2s);
+        world.run_for(1s);
         BOOST_TEST_REQUIRE(mentions(propose(1, "tea").reason, "node 3 has not agreed yet"));
     }
 };
@@ -84,7 +85,7 @@ BOOST_AUTO_TEST_CASE(raft_founded_twice) {
         here.restart(1, disk_image());
         here.world.run_for(is_cut_off ? 11s : 0s);
         const std::string said = here.await(1, try_to_found(here.group(1)));
-        BOOST_TEST(mentions(said, is_cut_off ? "no link to 10.0.0.2" : "exists already"), said);
+        BOOST_TEST(mentions(said, is_cut_off ? "not founded yet" : "exists already"), said);
         here.world.rejoin(here.machine(1));
         BOOST_TEST(here.has_converged());
     }
@@ -148,8 +149,13 @@ BOOST_AUTO_TEST_CASE(the_founders_wait_for_each_other_and_for_equal_options_but_
     service_lab here(expecting(3, {.nodes = 4}));
     here.kill(3);
     here.kill(4);
-    here.world.run_for(5s);
-    BOOST_TEST(here[1].has_event("found none to node 3"));
+    for (const node_id id : {1, 2, 3}) {
+        here[id].options.members = {1, 2, 3};
+    }
+    here.restart(1);
+    here.restart(2);
+    here.world.run_for(12s);
+    BOOST_TEST(here[1].has_event("waits for a link to node 3"));
     here[3].options.bootstrap_expect = 2;
     here.restart(3);
     here.world.run_for(3s);
@@ -216,7 +222,7 @@ BOOST_AUTO_TEST_CASE(a_promise_alone_prevents_a_second_group) {
     here.write(2, "tea");
     empty_disks(here, {2, 3});
     here.restart(1);
-    here.world.run_for(6s);
+    here.world.run_for(12s);
     BOOST_TEST(here[1].has_event("may have committed commands"));
     BOOST_TEST(!has_group(here, 2));
     BOOST_TEST(mentions(here.await(2, try_to_found(here.group(2))), "exists already"));
@@ -241,6 +247,7 @@ BOOST_AUTO_TEST_CASE(a_crash_at_any_moment_of_the_founding_leaves_one_group) {
             here.restart(id,
                          seed % 2 == 0 && id == 1 + seed % 3 ? std::optional(disk_image()) : std::nullopt);
         }
+        here.world.run_for(10s);
         BOOST_TEST_REQUIRE(here.leader() != 0U);
         here.write(here.leader(), "milk");
         BOOST_TEST(here.has_converged());

@@ -25,19 +25,16 @@ BOOST_AUTO_TEST_CASE(a_group_is_bootstrapped_once_all_initial_members_have_opene
     BOOST_TEST(here.has_converged());
 }
 
-BOOST_AUTO_TEST_CASE(a_node_without_groups_has_no_raft_files_and_joins_when_it_opens_one) {
+BOOST_AUTO_TEST_CASE(a_node_without_groups_joins_when_it_opens_one) {
     service_lab here({.nodes = 2, .has_disks = false, .is_bootstrapped = false, .groups = 0});
     here[2].options.directory = "/";
     here[2].options.tuning.durability.journal.segment_bytes = 65'536;
     here.restart(2);
-    const auto has_raft_folder = [&] {
-        return std::ranges::count(here.await(2, net::list_directory("/")), "raft") == 1;
-    };
+
     node& first = *here[1];
     group drinks = first.open_group("drinks", std::make_shared<text_list>());
     here.await(1, first.admin().bootstrap(20s));
     BOOST_TEST(here.await(1, drinks.propose(bytes_of("tea"))).is_ok());
-    BOOST_TEST(!has_raft_folder());
 
     node& second = *here[2];
     const auto copy = std::make_shared<text_list>();
@@ -47,7 +44,6 @@ BOOST_AUTO_TEST_CASE(a_node_without_groups_has_no_raft_files_and_joins_when_it_o
     here.world.run_for(1s);
     BOOST_TEST(copy->all() == texts{"tea"});
     BOOST_TEST(joined.status().members.cluster_id == drinks.status().members.cluster_id);
-    BOOST_TEST(has_raft_folder());
 }
 
 BOOST_AUTO_TEST_CASE(a_closed_group_keeps_its_vote_and_entries_through_checkpoints_and_restarts) {

@@ -218,6 +218,7 @@ BOOST_AUTO_TEST_CASE(the_backlog_of_a_slow_follower_is_bounded) {
     service_lab here({.adjust = [](service_options& options) {
         options.group.uncommitted_bytes_max = options.group.append_bytes_max = 2000;
     }});
+    here.world.run_for(1s);
     const term before = here.status(1).term;
     slow_down(here, 3, 20ms);
     here.write(1, std::string(100, 'x'), 150);

@@ -297,7 +297,7 @@ BOOST_AUTO_TEST_CASE(a_survivor_goes_on_alone_only_if_the_majority_is_lost) {
     here.kill(3);
     here.restart(2, disk_image());
     here.restart(3, disk_image());
-    here.world.run_for(2s);
+    here.world.run_for(8s);
     here.group(1).recover();
     here.write(1, "milk");
     for (const node_id id : {2, 3}) {

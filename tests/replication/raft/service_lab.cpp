@@ -143,7 +143,7 @@ service_lab::service_lab(const lab_options& options) : test_cluster(options.seed
         const node_id id = added.options.id;
         added.options.links.silence_max = 20s;
         added.options.bootstrap_expect = options.bootstrap_expect;
-        added.options.bootstrap_delay = 2s;
+        added.options.bootstrap_delay = options.bootstrap_expect != 0 ? 2s : 100ms;
         added.options.raft.directory = options.has_disks ? "/" : "";
         added.options.tuning.raft.log.journal.segment_bytes = 65'536;
         if (options.snapshot_after != 0) {

@@ -21,7 +21,7 @@ namespace {
 
 using voter_ids = std::vector<node_id>;
 
-/// Nodes with a Raft-managed list, and with one more group. The nodes 1 to 3 are the initial members.
+/// Nodes with a group beside that of the list. The nodes 1 to 3 are the initial members.
 struct voter_lab : service_lab {
     /// `layout` has a letter for the zone of each node, or a dot for none. Starts the first `started` nodes.
     voter_lab(std::string_view layout, std::size_t started, std::size_t voters_max = 5)
@@ -204,7 +204,7 @@ BOOST_AUTO_TEST_CASE(a_restart_moves_no_vote_and_a_failing_node_loses_its_vote_o
     here.expect_spread("111");
 }
 
-BOOST_AUTO_TEST_CASE(lost_voters_keep_their_votes_until_other_members_join) {
+BOOST_AUTO_TEST_CASE(lost_voters_keep_their_votes_until_they_are_removed) {
     voter_lab here(".......", 5);
     here.kill(4);
     here.kill(5);
@@ -214,6 +214,11 @@ BOOST_AUTO_TEST_CASE(lost_voters_keep_their_votes_until_other_members_join) {
     here.restart(6);
     here.restart(7);
     here.world.run_for(4s);
+    here.expect_voters({1, 2, 3, 4, 5});
+    for (const node_id gone : {4, 5}) {
+        BOOST_TEST(here.await(1, here.members(1).remove(gone)).is_ok());
+    }
+    here.world.run_for(6s);
     here.expect_voters({1, 2, 3, 6, 7});
 }
 

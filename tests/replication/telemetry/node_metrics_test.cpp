@@ -293,7 +293,7 @@ BOOST_FIXTURE_TEST_CASE(counters_of_a_link_continue_after_a_reconnection_and_a_r
     restart_at_once(two);
     link();
     const scrape third(*one);
-    BOOST_TEST(third.value("phoenix_link_sessions_total") == 3);
+    BOOST_TEST(third.value("phoenix_link_sessions_total") == first.value("phoenix_link_sessions_total") + 2);
     for (const char* const name : {"phoenix_link_sent_bytes_total", "phoenix_link_received_bytes_total",
                                    "phoenix_link_compression_input_bytes_total"}) {
         BOOST_TEST(first.value(name) > 0, name);
@@ -304,11 +304,12 @@ BOOST_FIXTURE_TEST_CASE(counters_of_a_link_continue_after_a_reconnection_and_a_r
 
 BOOST_FIXTURE_TEST_CASE(two_processes_with_one_id_share_their_series, two_nodes) {
     link();
+    const double before = scrape(*one).value("phoenix_link_sessions_total");
     add(two.options);
     world.run_for(2s);
     BOOST_TEST_REQUIRE(one.links() == 2U);
     static_cast<void>(scrape(*one)); // a duplicate would be counted in the next scrape
-    BOOST_TEST(scrape(*one).value("phoenix_link_sessions_total") == 2);
+    BOOST_TEST(scrape(*one).value("phoenix_link_sessions_total") == before + 1);
     BOOST_TEST(scrape(*two).value("phoenix_node_fenced") == 1);
 }
 
@@ -341,6 +342,7 @@ BOOST_AUTO_TEST_CASE(an_added_protocol_is_counted_under_its_name) {
     two_nodes both;
     both.one.start_with(greetings[0]);
     both.two.start_with(greetings[1]);
+    both.one.options.members = {1};
     both.link();
     const scrape seen(*both.one);
     for (const char* const direction : {"in", "out"}) {

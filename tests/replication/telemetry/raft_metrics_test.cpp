@@ -10,7 +10,7 @@ BOOST_AUTO_TEST_SUITE(raft_metrics_test)
 using replication::testing::scrape;
 
 BOOST_AUTO_TEST_CASE(a_leader_shows_its_proposals_and_the_backlog_of_each_follower) {
-    service_lab lab;
+    service_lab lab({.has_disks = false});
     BOOST_TEST_REQUIRE(lab.leader() == 1U);
     lab.world.run_for(1s);
     const double before = scrape(*lab[1]).value("phoenix_raft_proposals_total", {{"outcome", "committed"}});

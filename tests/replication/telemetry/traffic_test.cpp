@@ -122,8 +122,8 @@ BOOST_FIXTURE_TEST_CASE(a_recording_shows_the_handshake_and_the_changes, recordi
           R"(mac="withheld")", "\n  \"basket\" set\n    stands \"tea\"", "\n  \"hits\" note bytes=0x"}) {
         BOOST_TEST(shows(output, part));
     }
-    BOOST_TEST(shows(output, "link=1 peer=2 sent bye"));
-    BOOST_TEST(shows(text({.keys = {"basket"}, .peers = {2}, .links = {1}, .is_sent = false}), "tea"));
+    BOOST_TEST(shows(output, "link=2 peer=2 sent bye"));
+    BOOST_TEST(shows(text({.keys = {"basket"}, .peers = {2}, .links = {2}, .is_sent = false}), "tea"));
     BOOST_TEST(text({.keys = {"basket"}, .is_sent = true}) == "");
     BOOST_TEST(text({.kinds = {frame_kind::ping}, .keys = {"basket"}}) == "");
     BOOST_TEST(text({.peers = {3}}) == "");

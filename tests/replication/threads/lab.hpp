@@ -21,7 +21,7 @@ inline node_options options_of(node_id id) {
     options.listen = net::endpoint::loopback_v4(0);
     options.links.silence_max = 1min;
     options.tuning.loading.links_max_beside_open = 20ms;
-    options.life.handover_max = 20ms;
+    options.life.handover_max = options.bootstrap_delay = 20ms;
     return options;
 }
 

@@ -576,7 +576,7 @@ BOOST_AUTO_TEST_CASE(an_admin_client_cannot_tell_a_node_in_the_handshake_that_it
 }
 
 BOOST_AUTO_TEST_CASE(an_admin_client_cannot_tell_a_node_that_it_is_fenced_or_no_member) {
-    for (const close_reason reason : {close_reason::fenced, close_reason::not_member}) {
+    for (const close_reason reason : {close_reason::fenced, close_reason::banned}) {
         tls_lab here;
         test_node& one = here.add(here.certified(1));
         // The node keeps loading for a while, since this peer is missing.
@@ -640,6 +640,7 @@ BOOST_AUTO_TEST_CASE(a_misdirected_first_connection_delays_a_link_by_only_two_se
         test_node& dialer = here.add(here.certified(4));
         test_node& three = here.add(here.certified(3));
         dialer.options.peers = three.options.peers = {};
+        here[1].options.bootstrap_delay = three.options.bootstrap_delay = 1h;
         here.world.add_node([wrong](net::sim::node& self) {
             return misdirect_once(self.here(), net::endpoint::parse(wrong));
         });
@@ -671,6 +672,7 @@ BOOST_AUTO_TEST_CASE(a_node_whose_peers_lead_back_to_it_is_a_majority_only_if_th
         tls_lab here;
         test_node& one = here.add(here.options(1, std::move(peers)));
         one.options.members = std::move(members);
+        one.options.bootstrap_expect = 1;
         one.options.life.starts_leniently = true;
         here.world.add_node([](net::sim::node& self) { return relay_all(self.here(), first_node()); });
         here.world.name_host(one.machine(), "a.internal");
@@ -887,7 +889,8 @@ BOOST_AUTO_TEST_CASE(a_link_ends_once_its_peer_is_revoked_or_no_longer_trusted) 
         const net::tls_identity doomed = branch.issue(order_for(2));
         nodes[1]->options.security.credentials.identities = {doomed};
         here.world.run_for(70s);
-        BOOST_TEST((*nodes[1])->status().sessions.sessions == 2U,
+        // The founding has replaced each link once.
+        BOOST_TEST((*nodes[1])->status().sessions.sessions == 4U,
                    "intermediate certificates are verified again");
         for (test_node* const each : {nodes[0], nodes[2]}) {
             net::tls_credentials next = each->options.security.credentials;
@@ -901,7 +904,7 @@ BOOST_AUTO_TEST_CASE(a_link_ends_once_its_peer_is_revoked_or_no_longer_trusted) 
         here.world.run_for(1100ms);
         BOOST_TEST(nodes[1]->links() == 0U);
         BOOST_TEST(nodes[0]->has_said(is_revoked ? "was revoked" : "not trusted"));
-        BOOST_TEST((nodes[0]->is_linked(3) && (*nodes[0])->status().sessions.sessions == 2U));
+        BOOST_TEST((nodes[0]->is_linked(3) && (*nodes[0])->status().sessions.sessions == 4U));
     }
 }
 

@@ -401,7 +401,8 @@ BOOST_AUTO_TEST_CASE(bench_omits_missing_writes) {
     for (const std::string workload : {"ping", "delta"}) {
         BOOST_TEST_CONTEXT(workload) {
             lab here;
-            here.stall(2s);
+            // The nodes of the workload `delta` link twice, since they first found their cluster.
+            here.stall(workload == "delta" ? 2075ms : 2000ms);
             const result seen = here.measure(test_of(workload, 100));
             // The second half is missing. It is 2 to 3 s old when the client gives up.
             BOOST_TEST(static_cast<double>(seen.missing) == 100, boost::test_tools::tolerance(0.05));

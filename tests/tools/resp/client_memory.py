@@ -84,7 +84,8 @@ def run(given, _):
     check_manifest()
     value = b"v" * (given.rounds * MIB)
     with Cluster(given.program) as cluster:
-        peer, = cluster.mesh(["auto"], options=("--memory-max", LIMIT, "--placed-prefix", "p:", "--placed-shards", 1))
+        peer, = cluster.mesh(["auto"], options=("--memory-max", LIMIT, "--placed-prefix", "p:", "--placed-shards", 1,
+                                                "--bootstrap-expect", 1))
         if peer.status()["memory"]["used"] == 0:
             judge.skip("a peer that was built with a sanitizer does not measure its memory")
         empty, excess = process_bytes(peer, "RssAnon"), []

@@ -58,7 +58,7 @@ INVALID = {
     'memory-max = ""': "expected a whole number",
     "delta-buffer-bytes = 1": "at least",
     "tls-reload-interval = nan": "expected 0.01 to 3600",
-    "voters = 3": "requires --raft-members",
+    "voters = 2": "3 to 7",
     'node-tls = "required"': "expected the paths",
     'unixsocket = "s"\nunixsocketperm = 0o770': "without 0x, 0o or 0b",
     'unixsocket = "s"\nunixsocketperm = 778': "expected an octal number",  # Redis pull request 9607

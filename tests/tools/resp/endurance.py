@@ -4,7 +4,7 @@ their memory level, under an hour of faults.
 
   endurance.py PHOENIX_PEER [PHOENIX_ADMIN] [--minutes N] [--seed N]
 
-The peers have disks, a Raft-managed member list, placed keys, TLS links, a password and a metrics port. Clients use all
+The peers have disks, placed keys, TLS links, a password and a metrics port. Clients use all
 of them, while the faults of `Faults` occur one at a time. Each fault occurs at least once, so the shortest run takes
 several minutes. After each fault, the clients pause, and the test checks that
 - all peers have the same contents;

@@ -56,7 +56,7 @@ def check_stuck_loop(peer):
 def check_life(cluster):
     one = add(cluster, 1, [])
     two = add(cluster, 2, [one.listen]).start()
-    awaited = f"it has no data of its own, and waits for {HOST}:{one.listen}"
+    awaited = f"it belongs to no cluster yet, and waits for {HOST}:{one.listen}"
     within(60, lambda: f"(503, 'loading: {awaited}" in str(probe(two, "/readyz")), "/readyz to name the missing peer")
     expect_error(two, f"LOADING Redis is loading the dataset in memory: {awaited}", "GET", "tea")
     expect(awaited in two.status()["loading_obstacle"], "expected the status to name the missing peer")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Peers join a Raft-managed member list through one address, move, are removed, return and leave.
+"""Peers join the member list through one address, move, are removed, return and leave.
 
   members.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 
@@ -58,14 +58,14 @@ def refusal_at(peer):
 
 def start(cluster, number, through, has_disk=True):
     disk = ("--data", cluster.folder / f"data{number}", "--durability", "disk") if has_disk else ()
-    peer = cluster.add(number, free_ports(1)[0], [through.listen] if through else [], options=("--raft-members", *disk))
+    peer = cluster.add(number, free_ports(1)[0], [through.listen] if through else [], options=disk)
     peer.has_disk = has_disk
     return peer.start().ready()
 
 
 def one_round(cluster, admin):
     one = start(cluster, 1, None)
-    admin.expect(0, "no member list yet\nnode 1: asked\n", "members", "list", at=one)
+    admin.expect(0, "no member list yet\nnode 1: asked, not a member\n", "members", "list", at=one)
     admin.expect(0, "The member list exists", "members", "bootstrap", at=one)
     admin.expect(1, "no other member can vote", "leave", at=one)
     ask(one, "SET", "deleted", "tea")
@@ -75,7 +75,8 @@ def one_round(cluster, admin):
     expect(ask(four, "EXISTS", "deleted") == 1, "expected a newcomer to have all keys as soon as it answers")
     until_listed([one, two, three, four])
     until(lambda: list_of(four)["voters"] == [1, 3, 4], "the peers with disks to become voters")
-    expect_error(three, "already has member list", "PHOENIX.MEMBERS", "BOOTSTRAP")
+    ask(three, "PHOENIX.MEMBERS", "BOOTSTRAP")
+    until_listed([one, two, three, four])
     expect_error(two, "is running", "PHOENIX.MEMBERS", "REMOVE", 4)
     expect_error(two, "expected PHOENIX.MEMBERS LIST", "PHOENIX.MEMBERS", "REMOVE")
     admin.expect(1, "is running", "members", "remove", 4, at=two)

@@ -149,8 +149,9 @@ class Scene:
         self.ways = {way: [proxies.to(listens[number - 1]) for number in way] for way in ways}
         for number, driver in enumerate(drivers, 1):
             dials = [pair[way.index(number) ^ 1].port for way, pair in self.ways.items() if number in way]
-            # Without addresses, the peers find no way around the proxies.
-            cluster.add(number, listens[number - 1], dials, driver, options=(*options, "--advertise", ""))
+            # Without addresses, the peers find no way around the proxies. So the ends of a line cannot both be founders.
+            founders = () if (1, len(drivers)) in ways else ("--bootstrap-expect", 2)
+            cluster.add(number, listens[number - 1], dials, driver, options=(*options, *founders, "--advertise", ""))
         self.peers = cluster.start()
         self.ledger = Ledger()
 

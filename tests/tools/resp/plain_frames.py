@@ -53,20 +53,15 @@ class Recorder(threading.Thread):
                 pass
 
 
-def is_listening(port):
-    with socket.socket() as probe:
-        return probe.connect_ex((HOST, port)) == 0
-
-
 def record(cluster, compression, rounds, awaited=None):
     """Returns the frames between two peers with disks and a Raft group, while both are written to. The writes go on until
     there is a frame of the kind `awaited`."""
     def options(number):
-        return "--frame-authentication", "off", "--bootstrap-expect", 2, "--data", cluster.folder / f"data{number}"
+        return "--frame-authentication", "off", "--bootstrap-expect", 1, "--data", cluster.folder / f"data{number}"
 
     first_port, second_port = free_ports(2)
     first = cluster.add(1, first_port, [], options=(*options(1), "--compression", compression)).start()
-    within(20, lambda: is_listening(first_port), lambda: "peer 1 to listen")
+    first.ready()  # a founding would replace the connection
     recorder = Recorder(first_port)
     second = cluster.add(2, second_port, [recorder.port], options=options(2)).start()
     for peer in first, second:

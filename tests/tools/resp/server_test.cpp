@@ -84,6 +84,7 @@ replication::node_options alone() {
     options.id = 1;
     options.cluster = "lab";
     options.secret = "a secret of some length";
+    options.bootstrap_delay = {};
     return options;
 }
 

@@ -40,6 +40,8 @@ replication::node_options node_with(phoenix::node_id id, std::string secret, con
     options.software = "phoenix-bench " PHOENIX_VERSION_STRING;
     // The data is not needed after the test, so the node does not wait for a peer to take it over.
     options.life.handover_max = std::chrono::milliseconds(1);
+    // Each run has a secret of its own, so no earlier cluster can exist.
+    options.bootstrap_delay = {};
     return options;
 }
 

@@ -128,7 +128,7 @@ constexpr std::array commands{
     command{"phoenix.link", 3, administrative, 0, 0, 0, run_phoenix_link, "cluster",
             "Cuts or heals the link to a peer: DOWN|UP id."},
     command{"phoenix.members", -2, administrative, 0, 0, 0, run_phoenix_members, "cluster",
-            "Manages the Raft-managed member list: LIST, BOOTSTRAP, LEAVE, RECOVER, or REMOVE id "
+            "Manages the member list: LIST, BOOTSTRAP, LEAVE, RECOVER, or REMOVE id "
             "[ACCEPT-LOSS] [FORCE]."},
     command{"phoenix.peer", 3, administrative, 0, 0, 0, run_phoenix_peer, "cluster",
             "Begins or ends dialling a peer: ADD|REMOVE host:port."},

@@ -118,9 +118,6 @@ net::task<std::string> find_needed_vote(replication::raft::group keys) {
 
 net::task<> answer_members(replication::member_service* members, const replication::node& local,
                            std::span<const std::string_view> request, reply_writer& reply) {
-    if (members == nullptr) {
-        refuse("ERR expected a peer with --raft-members");
-    }
     if (request.size() == 2 && equals_nocase(request[1], "list")) {
         reply_members(members->status(), local.status(replication::status_scope::brief).gc, reply);
         co_return;

@@ -17,8 +17,7 @@ namespace resp {
 /// need its vote. Returns an empty text if it does not, or if the group follows the members.
 [[nodiscard]] net::task<std::string> find_needed_vote(replication::raft::group keys);
 
-/// Writes the reply. `members` is null if the peer runs without --raft-members. Throws command_error. All arguments
-/// must stay valid until the task ends.
+/// Writes the reply. Throws command_error. All arguments must stay valid until the task ends.
 [[nodiscard]] net::task<> answer_members(replication::member_service* members, const replication::node& local,
                                          std::span<const std::string_view> request, reply_writer& reply);
 

@@ -248,7 +248,7 @@ bool raft_frontend::may_have_keys() const {
 bool raft_frontend::is_outside_list() const {
     const replication::members_status now =
         members_ != nullptr ? members_->status() : replication::members_status();
-    return now.number != 0 && !now.is_member;
+    return now.is_leaving && !now.is_member;
 }
 
 std::string raft_frontend::describe() const {

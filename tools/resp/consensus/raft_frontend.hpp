@@ -38,7 +38,7 @@ public:
     /// Returns the lines of INFO about the group.
     [[nodiscard]] std::string describe() const;
 
-    /// True if this peer has a Raft-managed member list that does not contain it.
+    /// True if this peer has left the member list.
     [[nodiscard]] bool is_outside_list() const;
 
 private:

@@ -49,8 +49,9 @@ enum class departure : std::uint8_t {
 
 enum class removal_mode : std::uint8_t {
     checked,
-    /// Skips the checks that the other members have enough memory, and that a majority of them answers. It never
-    /// accepts a loss, and a Raft-managed list still needs a majority of its voters.
+    /// Skips the checks that the other members have enough memory, and that a majority of them answers. If the voters of
+    /// the list are lost, too, it recovers the list. Writes that only the absent members have confirmed may be lost.
+    /// It never accepts the loss of a shard.
     forced,
 };
 
@@ -58,6 +59,10 @@ enum class removal_mode : std::uint8_t {
 
 namespace raft {
 class raft_service;
+}
+
+namespace detail {
+class cluster_identity;
 }
 
 /// The member list, as one node sees it. node_status::gc names the member that blocks garbage collection.
@@ -71,7 +76,7 @@ struct members_status {
         std::optional<std::uint64_t> list;
     };
 
-    /// The number of the list; 0 if this node has none yet.
+    /// The number of the list; 0 until the cluster is founded.
     std::uint64_t number = 0;
     bool is_member = false;
     /// True once leave() has made this node refuse writes.
@@ -81,19 +86,18 @@ struct members_status {
     /// The voters and their leader. Both are known only to voters; elsewhere, they are empty and 0.
     std::vector<node_id> voters;
     node_id leader = 0;
+    /// The random id that the cluster got when it was founded; 0 until then.
+    std::uint64_t cluster_id = 0;
 };
 
-/// A member list on which the nodes agree. Nodes join through any member, leave, and can be removed.
+/// The member list, on which the nodes agree. Nodes join through any member, leave, and can be removed.
 ///
-///   options.raft_members.emplace();                         // options.peers: the address of any member
-///   options.bootstrap_expect = 3;                           // or call node.admin().bootstrap() on the first node
-///   replication::node node(loop, types, options);
 ///   const auto left = co_await node.admin().members()->leave();
 ///   left.throw_if_failed();
 ///
-/// A running node that is not in the list joins by itself, and is loading until it has joined.
-/// docs/operating/membership.md describes the rules. Use the service only on the loop's thread, and only while its node
-/// runs.
+/// A running node that is not in the list serves once it has loaded, and joins by itself. Only then does it count for
+/// majorities. docs/operating/membership.md describes the rules. Use the service only on the loop's thread, and only
+/// while its node runs.
 ///
 /// A change is `ok` once this node uses a list that contains it; the value is the number of that list, and otherwise 0.
 /// After a timeout, the outcome is `unknown` with net::errc::timed_out. A change that the present list forbids is
@@ -103,14 +107,12 @@ public:
     static constexpr net::nanoseconds default_timeout = std::chrono::seconds(10);
 
     /// Called only by the node: see node_admin::members().
-    member_service(net::loop& owner, const member_options& options, raft::raft_service& groups);
+    member_service(net::loop& owner, const node_options& options, detail::cluster_identity& identity,
+                   raft::raft_service& groups);
     ~member_service() override;
 
-    /// Creates the first list from this node's present members. Rejected if this node cannot vote, or if there is a
-    /// list already. Also rejected unless all members and dialled peers are linked to this node and have a
-    /// member_service. Of the members that can vote, only the one with the lowest id may create the list. Waits until
-    /// node_options::bootstrap_delay has passed since node::run() began; the timeout begins then.
-    /// With `bootstrap_expect`, only waits for the list. node_admin::bootstrap() includes this step.
+    /// Waits until the cluster is founded, for up to node_options::bootstrap_delay and then `timeout`. From now on, this
+    /// node may found a cluster even if it is alone. node_admin::bootstrap() includes this step.
     [[nodiscard]] net::task<result<std::uint64_t>> bootstrap(net::nanoseconds timeout = default_timeout);
 
     /// Waits until the list contains this node with its present address. Rejected if the node has left or is banned,
@@ -144,13 +146,13 @@ public:
     /// - errc::invalid_request: `node` is the local node, is linked to a member that has answered, or is unknown to
     ///   this node; or departure::for_good may lose data. The reason names the shards.
     /// - errc::memory_full: the node's shards would take a member over its memory limit.
-    /// - errc::unavailable: a linked member has not answered in time.
+    /// - errc::unavailable: a linked member has not answered in time, or the linked members are no majority.
     [[nodiscard]] net::task<result<std::uint64_t>> remove(node_id node, departure kind = departure::for_good,
                                                           net::nanoseconds timeout = default_timeout,
                                                           removal_mode mode = removal_mode::checked);
 
-    /// Makes this voter the only one, after a majority of the voters has been lost for good; see
-    /// raft::group::recover(). The members stay the same, so remove() the lost ones afterwards.
+    /// Makes this member the only voter, after a majority of the voters has been lost for good. Rejected if they answer.
+    /// The members stay the same. A forced removal includes this step.
     [[nodiscard]] net::task<result<std::uint64_t>> recover(net::nanoseconds timeout = default_timeout);
 
     [[nodiscard]] members_status status() const;
@@ -158,10 +160,7 @@ public:
 private:
     class parts;
 
-    [[nodiscard]] std::vector<protocol*> protocols() override;
-
-    /// Reads the list from disk. Then saves new lists and serves as a voter. Throws the errors of net::file if the list
-    /// cannot be read, and errc::invalid_options if this node is an initial member that cannot vote.
+    /// Serves as a voter of the list.
     [[nodiscard]] net::task<> run() override;
 
     const std::unique_ptr<parts> parts_;
@@ -197,11 +196,10 @@ public:
     /// errc::invalid_options, and then changes nothing.
     void set_memory_max(std::size_t bytes);
 
-    /// Creates the member list (node_options::raft_members) and the open Raft groups, as far as no node has them. The
-    /// other members then join by themselves. Any number of nodes may call this at any time, but only the lowest node
-    /// that can vote creates the list. Throws errc::unavailable with the reason if node::run() is not active, if the
-    /// list cannot be created, or if a peer or a member does not confirm that it lacks a group. `timeout` applies to
-    /// each group.
+    /// Waits until the cluster is founded, and lets this node found one even if it is alone. Then creates the open Raft
+    /// groups that no member has. Any number of nodes may call this at any time. Throws errc::unavailable with the reason
+    /// if node::run() is not active, if the cluster is not founded in time, or if a member does not confirm that it lacks
+    /// a group. `timeout` applies to each step.
     [[nodiscard]] net::task<> bootstrap(net::nanoseconds timeout = replication::default_timeout);
 
     /// Waits until a node with a new directory, or without one, has the state of its open Raft groups and its votes
@@ -229,15 +227,10 @@ public:
 
     // --- Members and upgrades.
 
-    /// The member list on which the nodes agree; null unless node_options::raft_members is set.
+    /// The member list; never null.
     [[nodiscard]] member_service* members() noexcept;
 
-    /// Forgets a node that is down, so that the others no longer wait for it. This is member_service::remove() for
-    /// clusters without a Raft-managed list, and has the same checks and errors. In addition, a majority of the members
-    /// must answer (errc::unavailable), so that both sides of a partition cannot forget each other. The outcome is `ok`
-    /// or `rejected`. Also rejected if the node was already removed. With node_options::members, a node that is still
-    /// in that list can be forgotten only with departure::with_loss, and stays a member. This node must outlive the
-    /// task.
+    /// Like member_service::remove(), but also rejected if the node was already removed. This node must outlive the task.
     [[nodiscard]] net::task<result<>>
     remove_member(node_id node, departure kind = departure::for_good,
                   net::nanoseconds timeout = member_service::default_timeout,

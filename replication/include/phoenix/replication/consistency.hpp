@@ -41,15 +41,15 @@ struct acknowledgements {
     std::vector<node_id> missing;
     /// The number of ids in `nodes`, not counting this node.
     std::size_t others = 0;
-    /// False while this node does not know who the members are. The levels `majority` and `all` are not met then.
+    /// False until the cluster of this node is founded. The levels `majority` and `all` are not met then.
     bool knows_members = true;
 };
 
 /// Returns a line for a log, such as "acknowledged by 1; missing 2, 3".
 [[nodiscard]] std::string to_string(const acknowledgements& found);
 
-/// The nodes that must acknowledge a write or a read. Only members count (docs/operating/membership.md), whether linked
-/// or not.
+/// The nodes that must acknowledge a write or a read. For `majority` and `all`, only the members count
+/// (docs/operating/membership.md), whether linked or not. For the other levels, so do nodes that wait to become members.
 class consistency_level {
 public:
     enum class kind : std::uint8_t { local, nodes, others, majority, all };

@@ -61,6 +61,9 @@ namespace detail {
 [[nodiscard]] net::task<result<acknowledgements>>
 acknowledge_writes(node* owner, std::uint64_t type, bool has_own_delta, const call_options& options);
 
+/// Rejects the levels `majority` and `all` if `owner` has opened without a cluster.
+[[nodiscard]] result<> expect_members(node* owner, const call_options& options);
+
 /// Puts the writes that `owner` has made so far into batches.
 void close_batch(node* owner);
 
@@ -284,6 +287,9 @@ private:
             check_time();
         } catch (const std::system_error& e) {
             return reject(e.code(), e.what());
+        }
+        if (result<> allowed = detail::expect_members(owner_, options); !allowed) {
+            return reject(allowed.error, std::move(allowed.reason));
         }
         if (has_delta()) {
             // An earlier delta would hide whether this write has one of its own.

@@ -144,7 +144,8 @@ enum class copied_data : std::uint8_t {
 /// The start and the stop of a node (docs/internals/life-cycle.md).
 struct start_stop_options {
     /// Lets a node without data of its own finish loading after 10 s, even if its peers have not answered. It may then
-    /// serve an empty state in place of the cluster's data. Such a start is logged and counted.
+    /// serve an empty state in place of the cluster's data, and confirms no majority until it belongs to a cluster. Such a
+    /// start is logged and counted.
     bool starts_leniently = false;
     /// Maximum time that a stopping node waits for a peer to take over its data.
     net::nanoseconds handover_max = std::chrono::seconds(8);
@@ -191,7 +192,7 @@ struct retention_options {
 
 // --- Members and Raft groups.
 
-/// The member list on which the nodes agree (docs/operating/membership.md).
+/// The part of a node in the member list (docs/operating/membership.md).
 struct member_options {
     /// An existing directory for the file `members`, which holds the latest list. By default, it is that of the node,
     /// or else that of its Raft groups. Without any directory, the node gets the list from its peers after each start.
@@ -199,7 +200,8 @@ struct member_options {
     /// If set, leave() first awaits this function with its timeout, so that other services can hand over their duties,
     /// such as votes in Raft groups that do not follow the members. A result that is not empty rejects the call.
     std::function<net::task<std::string>(net::nanoseconds)> before_leaving = {};
-    /// If false, this node never votes on the list. Otherwise, it can vote if it keeps its Raft groups on disk.
+    /// If false, this node never votes on the list. Otherwise, it can vote if it keeps its Raft groups on disk,
+    /// or if no member does.
     bool may_vote = true;
 };
 
@@ -349,8 +351,8 @@ struct node_options {
     /// addresses of a name are dialled, so one name can stand for all nodes. List all other nodes, since a starting
     /// node waits only for the peers in its list. All nodes may have the same list: a node ignores its own addresses.
     std::vector<std::string> peers = {};
-    /// Ids of all nodes of the cluster, this one included. If the list is empty, every node that becomes known is a
-    /// member until remove_member() removes it. New object types are used once all members support them.
+    /// The founders of the cluster, this node included. If the list is not empty, no other node becomes a member while this
+    /// node leads the member list. Taking an id out of it removes no member.
     std::vector<node_id> members = {};
     /// The name of this node's rack or data centre, at most 200 bytes. The replicas of a keyspace's shard are spread
     /// over as many zones as possible. Without a name, the node counts as a zone of its own.
@@ -402,17 +404,17 @@ struct node_options {
     /// nodes, and cannot change later.
     std::uint32_t field_shards = 256;
 
-    // The creation of the member list and of Raft groups.
+    // The founding of the cluster, and the creation of Raft groups.
 
-    /// Set this for a member list on which the nodes agree: see node_admin::members().
+    /// Empty for the defaults. See node_admin::members().
     std::optional<member_options> raft_members = {};
-    /// If not 0, the nodes with the ids 1 to this number (at most 32) create that list and every Raft group, as soon as
-    /// they are linked to each other and have all opened the group. They never create a group again while one of them
-    /// keeps its directory. Use the same value on all nodes. With 0, call node_admin::bootstrap().
+    /// If not 0, and `members` is empty, the nodes with the ids 1 to this number (at most 32) found the cluster. Without
+    /// both, all nodes that have met do. A single node that listens needs 1. That many members, those with the lowest
+    /// ids, also create each Raft group that no member has. Use the same value on all nodes. With 0, call
+    /// node_admin::bootstrap() for the groups.
     std::size_t bootstrap_expect = 0;
-    /// The wait before an automatic bootstrap, and before any bootstrap of the member list. If the nodes have merely
-    /// lost their disks, the other members dial them meanwhile. So the delay must exceed the time between two such
-    /// attempts (up to 2 s, plus 5 s for connecting).
+    /// The wait before a founding without `members`. If the founders have merely lost their disks, the other members dial
+    /// them meanwhile. So the delay must exceed the time between two such attempts (up to 2 s, plus 5 s for connecting).
     net::nanoseconds bootstrap_delay = std::chrono::seconds(5);
 
     // The groups above. Their defaults suit a LAN.

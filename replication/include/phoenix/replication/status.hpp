@@ -822,7 +822,7 @@ enum class unready_reason : std::uint8_t {
     loading,          ///< see node::is_loading()
     receiving_shards, ///< the node has not loaded its shards of keyspaces since it started
     fenced,           ///< see node_admin::is_fenced()
-    not_member,       ///< the node is leaving the Raft-managed member list, or is not in it
+    not_member,       ///< the node is leaving the member list, or has left it
     stopping,
     banned, ///< see node_admin::is_banned()
 };

@@ -172,11 +172,8 @@ void cache_service::observe_node() {
     if (std::exchange(observed_, version) == version && shared_.self == *node_self_) {
         return;
     }
-    std::vector<node_id> members = others_->members_and_self();
-    const bool is_member = others_->members().is_listed(node_self_->node);
-    if (!is_member) {
-        std::erase(members, node_self_->node);
-    }
+    std::vector<node_id> members = others_->members().member_ids();
+    const bool is_member = others_->knows_members() && others_->members().is_member(node_self_->node);
     // A loading node may not know all members yet.
     const bool takes_part =
         is_member && others_->phase() == codec::node_phase::open && !is_replaced(*node_self_);

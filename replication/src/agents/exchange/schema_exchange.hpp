@@ -61,7 +61,7 @@ public:
     [[nodiscard]] bool has_links() const noexcept { return !links_.empty(); }
 
     /// Returns the ids of the members and of this node, ascending.
-    [[nodiscard]] std::vector<node_id> members() const { return node_->members_and_self(); }
+    [[nodiscard]] std::vector<node_id> members() const { return node_->members().member_ids(); }
 
     /// See membership::knows_members().
     [[nodiscard]] bool knows_members() const { return node_->knows_members(); }

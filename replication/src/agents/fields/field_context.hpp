@@ -42,6 +42,8 @@ public:
 
     [[nodiscard]] virtual bool is_loading() const noexcept = 0;
     [[nodiscard]] virtual net::task<> caught_up() = 0;
+    /// Rejects a level that the node cannot count.
+    [[nodiscard]] virtual result<> expect_members(const consistency_level& wanted) const = 0;
     [[nodiscard]] virtual causal_token token() = 0;
     [[nodiscard]] virtual net::task<result<>> reach(const causal_token& awaited,
                                                     net::nanoseconds timeout) = 0;

@@ -17,7 +17,7 @@
 #include "agents/fields/value_register.hpp"
 #include "base/builtin_protocol.hpp"
 #include "base/format_rules.hpp"
-#include "cluster/member_source.hpp"
+#include "cluster/member_host.hpp"
 #include "keyspace/shard_settings.hpp"
 
 #include <fmt/format.h>

@@ -48,6 +48,11 @@ bool store_backend::apply_own(field_operation& change, bool is_awaited) {
 }
 
 tier_backend::pending_update store_backend::update(field_operation& change, const field_call& call) {
+    if (const result<> allowed =
+            call.wanted.is_local() ? result<>() : context_.host.expect_members(call.wanted);
+        !allowed) {
+        throw refusal(allowed.error, allowed.reason);
+    }
     if (!cell_.is_changed_here() || call.token != nullptr || has_read_elsewhere(change)) {
         return apply_anywhere(&change, call, false);
     }

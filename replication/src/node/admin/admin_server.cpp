@@ -73,7 +73,6 @@ public:
     [[nodiscard]] net::task<admin_reply> run(objects_command command);
 
 private:
-    [[nodiscard]] member_service& managed_list() const;
     [[nodiscard]] net::task<admin_reply> leave();
     [[nodiscard]] net::task<result<>> remove_member(members_command command);
     void print_members();
@@ -107,13 +106,13 @@ net::task<admin_reply> admin_call::run(members_command command) {
     if (command.action == verb::list) {
         print_members();
     } else if (command.action == verb::bootstrap) {
-        done = co_await managed_list().bootstrap();
+        done = co_await services_.members().bootstrap();
     } else if (command.action == verb::leave) {
         co_return co_await leave();
     } else if (command.action == verb::remove) {
         done = co_await remove_member(command);
     } else if (command.action == verb::recover) {
-        done = co_await managed_list().recover();
+        done = co_await services_.members().recover();
     } else if (command.action == verb::finalize_upgrade) {
         done = co_await node_.admin().finalize_upgrade();
     } else {
@@ -122,16 +121,8 @@ net::task<admin_reply> admin_call::run(members_command command) {
     co_return admin_reply_of(done);
 }
 
-member_service& admin_call::managed_list() const {
-    if (services_.members() == nullptr) {
-        throw_error(errc::invalid_request,
-                    "expected a node with a Raft-managed member list: restart each peer with --raft-members");
-    }
-    return *services_.members();
-}
-
 net::task<admin_reply> admin_call::leave() {
-    const result<std::uint64_t> left = co_await managed_list().leave();
+    const result<std::uint64_t> left = co_await services_.members().leave();
     admin_reply reply = admin_reply_of(left);
     reply.is_pending = reply.is_pending || left.error == net::errc::timed_out;
     co_return reply;
@@ -142,33 +133,21 @@ net::task<result<>> admin_call::remove_member(members_command command) {
         throw_error(errc::invalid_request, "expected a kind of removal that this release knows");
     }
     const net::nanoseconds timeout = member_service::default_timeout;
-    member_service* const list = services_.members();
-    if (list == nullptr || list->status().number == 0) {
-        co_return co_await node_.admin().remove_member(command.node, command.kind, timeout, command.mode);
-    }
-    const result<std::uint64_t> removed =
-        co_await list->remove(command.node, command.kind, timeout, command.mode);
-    co_return result<>(removed);
+    co_return result<>(
+        co_await services_.members().remove(command.node, command.kind, timeout, command.mode));
 }
 
 void admin_call::print_members() {
-    const members_status list =
-        services_.members() != nullptr ? services_.members()->status() : members_status();
+    const members_status list = services_.members().status();
     const auto link_to = [this](node_id node) {
         return node == node_.self().node                           ? "asked"
                : services_.core().sessions().find(node) != nullptr ? "linked"
                                                                    : "not linked";
     };
-    if (list.number == 0) {
-        out_.add(services_.members() != nullptr ? "no member list yet\n"
-                                                : "members without a Raft-managed list\n");
-        for (const node_id node : services_.core().others().members_and_self()) {
-            out_.add(fmt::format("node {}: {}\n", node, link_to(node)));
-        }
-        return;
-    }
-    out_.add(
-        fmt::format("member list {}{}\n", list.number, list.is_member ? "" : ", which lacks the asked node"));
+    out_.add(list.number == 0
+                 ? "no member list yet\n"
+                 : fmt::format("member list {} of the cluster {:x}{}\n", list.number, list.cluster_id,
+                               list.is_member ? "" : ", which lacks the asked node"));
     for (const members_status::member& each : list.members) {
         const bool is_voter = std::ranges::count(list.voters, each.node) > 0;
         out_.add(fmt::format("node {} at {}: {}{}\n", each.node, each.address, link_to(each.node),
@@ -176,7 +155,12 @@ void admin_call::print_members() {
                              : is_voter               ? ", votes on the list"
                                                       : ""));
     }
-    if (list.voters.empty()) {
+    for (const node_id node : services_.core().others().all_nodes()) {
+        if (!std::ranges::contains(list.members, node, &members_status::member::node)) {
+            out_.add(fmt::format("node {}: {}, not a member\n", node, link_to(node)));
+        }
+    }
+    if (list.number != 0 && list.voters.empty()) {
         out_.add("the asked node does not know the voters: ask one of them\n");
     }
 }

@@ -61,6 +61,10 @@ private:
 
     causal_token token() override { return node_.token(); }
 
+    result<> expect_members(const consistency_level& wanted) const override {
+        return detail::expect_members(&node_, call_options(wanted));
+    }
+
     net::task<result<>> reach(const causal_token& awaited, net::nanoseconds timeout) override {
         return node_.reach(awaited, timeout);
     }

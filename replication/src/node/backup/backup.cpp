@@ -167,11 +167,16 @@ detail::backup_formats backup_run::describe_formats() const {
 
 net::task<std::string> backup_run::hear_members() {
     const consistency_level everyone = consistency_level::all;
+    if (core_.identity().founding() == founding_stage::alone) {
+        present_members_ = {source_.self().node};
+        co_return "";
+    }
     const result<acknowledgements> heard =
         co_await source_.read_barrier(call_options(everyone, straggler_timeout));
     const acknowledgements& members = heard.value;
-    if (!members.knows_members) {
-        throw_error(errc::unavailable, "expected a node that knows the members of its cluster");
+    if (!core_.others().knows_members()) {
+        throw_error(errc::unavailable,
+                    "expected a node that knows the members of its cluster: " + heard.reason);
     }
     present_members_ = members.nodes;
     absent_members_ = members.missing;

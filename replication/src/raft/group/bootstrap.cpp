@@ -16,29 +16,32 @@
 
 namespace phoenix::replication::raft {
 
-std::string absent_initial_members(const service_context& context) {
-    for (node_id node = 1; node <= context.options.bootstrap_expect; ++node) {
-        if (node != context.self.node && context.links.greeting_of(node) == nullptr) {
-            return fmt::format("expected links to the nodes 1 to {}, found none to node {}. Start it, and "
-                               "add it to this node's peers",
-                               context.options.bootstrap_expect, node);
-        }
-    }
-    return {};
+namespace {
+
+[[nodiscard]] std::vector<node_id> initial_members_of(const service_context& context) {
+    std::vector<node_id> lowest = context.cluster.members();
+    lowest.resize(std::min(lowest.size(), context.options.bootstrap_expect));
+    return lowest;
 }
+
+} // namespace
 
 configuration first_configuration(const hosted_group& group) {
     const service_context& context = group.context();
     configuration first;
-    if (!context.options.is_initial_member(context.self.node) || !absent_initial_members(context).empty()) {
+    const std::vector<node_id> initial = initial_members_of(context);
+    const auto is_absent = [&](node_id node) {
+        return node != context.self.node && context.links.greeting_of(node) == nullptr;
+    };
+    if (!std::ranges::contains(initial, context.self.node) || std::ranges::any_of(initial, is_absent)) {
         return first;
     }
-    const std::uint64_t voters = std::min(context.options.bootstrap_expect, context.options.voters_max);
+    const std::uint64_t voters = std::min(initial.size(), context.options.voters_max);
     first.cluster_id = crdt::bytes_hash(std::pair(group.id(), voters));
-    for (node_id node = 1; node <= context.options.bootstrap_expect; ++node) {
+    for (const node_id node : initial) {
         const member_id id(node, node == context.self.node ? context.self.disk
                                                            : context.links.greeting_of(node)->disk);
-        (node <= voters ? first.voters : first.learners).push_back({id});
+        (first.voters.size() < voters ? first.voters : first.learners).push_back({id});
         first.cluster_id = crdt::bytes_hash(std::pair(first.cluster_id, id.disk)) | 1;
     }
     return first;
@@ -47,13 +50,22 @@ configuration first_configuration(const hosted_group& group) {
 net::task<> bootstrap::run() {
     constexpr net::nanoseconds patience = std::chrono::seconds(2);
     std::string logged;
+    net::monotonic_time began = context_.loop.now();
     while (group_.is_running() && !group_.has_data()) {
+        if (const std::vector<node_id> initial = initial_members_of(context_);
+            !std::ranges::contains(initial, context_.self.node) && group_.promised.cluster_id == 0) {
+            group_.bootstrap_obstacle = initial.empty() ? context_.cluster.absent_members() : "";
+            const net::nanoseconds pause = initial.empty() ? survey_interval : patience;
+            co_await net::sleep_for(pause);
+            began = context_.loop.now();
+            continue;
+        }
         const std::string obstacle = co_await advance();
         group_.bootstrap_obstacle = obstacle;
         if (obstacle.empty()) {
             continue;
         }
-        if (holders_.empty() && group_.uptime() - patience > context_.options.bootstrap_delay &&
+        if (holders_.empty() && context_.loop.now() - began > 3 * patience &&
             std::exchange(logged, obstacle) != obstacle) {
             context_.loop.log(net::log_level::warning, raft_component, "raft_bootstrap_delayed",
                               fmt::format("group {} cannot be bootstrapped yet: {}", group_.name(), obstacle),
@@ -87,10 +99,7 @@ net::task<std::string> bootstrap::advance() {
         }
     }
     const configuration first = first_configuration(group_);
-    if (first.cluster_id == 0) {
-        unlinked_at_ = group_.uptime();
-    }
-    std::string obstacle = suspicion(peers);
+    std::string obstacle = suspicion();
     if (obstacle.empty()) {
         obstacle = disagreement(peers, first);
     }
@@ -101,47 +110,34 @@ net::task<std::string> bootstrap::advance() {
         co_return co_await promise(first);
     }
     for (const auto& [node, answer] : peers.answers()) {
-        if (context_.options.is_initial_member(node_id(node)) && answer.promised != first.cluster_id) {
+        if (find_node(first.all(), node_id(node)) != nullptr && answer.promised != first.cluster_id) {
             co_return fmt::format("node {} has not agreed yet. If this lasts, see its log", node);
         }
     }
     co_return co_await start_group();
 }
 
-std::string bootstrap::suspicion(const survey& peers) const {
+std::string bootstrap::suspicion() const {
     if (!holders_.empty()) {
         return fmt::format("node {} has the group. If a majority of its voters is lost, recover it there",
                            *holders_.begin());
     }
-    // A single initial member has no witness of an earlier bootstrapping, so it needs the same evidence as
-    // group::bootstrap().
-    const bool is_single = context_.options.bootstrap_expect == 1;
-    std::string absent = is_single ? context_.cluster.absent_peers() : absent_initial_members(context_);
-    if (absent.empty() && (is_single || context_.cluster.is_raft_managed())) {
-        absent = context_.cluster.absent_members();
-    }
-    const bool has_begun = group_.promised.cluster_id != 0 || peers.find(&codec::raft_survey::promised) != 0;
-    if (absent.empty() && !has_begun && group_.uptime() - unlinked_at_ < context_.options.bootstrap_delay) {
-        return "the initial members have just linked, and give the members of an existing group time to dial "
-               "them";
-    }
-    // The list identifies the cluster in handshakes. Without it, a node would take this group's data into a twin cluster.
-    const std::string& list_group = context_.options.list_group;
-    if (absent.empty() && !list_group.empty() && group_.name() != list_group &&
-        !context_.cluster.is_raft_managed()) {
-        return "the member list has not been bootstrapped yet, and comes first";
-    }
-    return absent;
+    return context_.cluster.absent_members();
 }
 
 std::string bootstrap::disagreement(const survey& peers, const configuration& first) const {
     const auto& answers = peers.answers();
     for (const auto& [node, answer] : answers) {
         if (answer.initial_members != context_.options.bootstrap_expect &&
-            (answer.initial_members != 0 || context_.options.is_initial_member(node_id(node)))) {
+            (answer.initial_members != 0 ||
+             std::ranges::contains(initial_members_of(context_), node_id(node)))) {
             return fmt::format("expected bootstrap_expect to be {} on all nodes, found {} on node {}",
                                context_.options.bootstrap_expect, answer.initial_members, node);
         }
+    }
+    if (first.cluster_id == 0) {
+        return "this node is not among the initial members, or one of them does not take part in Raft groups "
+               "yet";
     }
     for (const member& each : first.all()) {
         const auto answer = answers.find(each.id.node);
@@ -198,10 +194,10 @@ net::task<std::string> bootstrap::start_group() {
     if (log_ != nullptr) {
         log_->append_checkpoint(group_.id());
     }
-    context_.loop.log(net::log_level::info, raft_component, "raft_bootstrapped",
-                      fmt::format("group {} was bootstrapped by the nodes 1 to {}", group_.name(),
-                                  group_.promised.all().size()),
-                      {{"node", context_.self.node}, {"group", group_.name()}});
+    context_.loop.log(
+        net::log_level::info, raft_component, "raft_bootstrapped",
+        fmt::format("group {} was bootstrapped by {} members", group_.name(), group_.promised.all().size()),
+        {{"node", context_.self.node}, {"group", group_.name()}});
     co_return std::string();
 }
 

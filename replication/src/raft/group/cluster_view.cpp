@@ -1,6 +1,6 @@
 #include "raft/group/cluster_view.hpp"
 
-#include "cluster/member_source.hpp"
+#include "cluster/member_host.hpp"
 
 #include <fmt/format.h>
 
@@ -9,11 +9,11 @@
 namespace phoenix::replication::raft {
 
 std::vector<node_id> cluster_view::members() const {
-    return is_closed() ? others_->members().configured() : others_->members_and_self();
+    return others_->knows_members() ? others_->members().member_ids() : std::vector<node_id>();
 }
 
-void cluster_view::add_founding(std::uint64_t group, std::uint64_t cluster_id) {
-    host_->add_founding(group, cluster_id);
+void cluster_view::allow_lone_founding() {
+    host_->allow_lone_founding();
 }
 
 net::task<> cluster_view::until_tick() {
@@ -33,7 +33,7 @@ std::vector<node_id> cluster_view::linked_hosts() const {
 }
 
 bool cluster_view::is_former(node_id node) const noexcept {
-    return !others_->members().is_listed(node) && (is_closed() || node != others_->members().self());
+    return others_->knows_members() && !others_->members().is_member(node);
 }
 
 std::optional<std::uint64_t> cluster_view::zone_of(node_id node) const {
@@ -41,15 +41,6 @@ std::optional<std::uint64_t> cluster_view::zone_of(node_id node) const {
     const auto row = rows.find(node);
     return row != rows.end() && row->second.incarnation != 0 ? std::optional(row->second.zone.id)
                                                              : std::nullopt;
-}
-
-std::string cluster_view::absent_peers() const {
-    const std::string missing = host_->missing_peers();
-    if (missing.empty()) {
-        return {};
-    }
-    return "expected all peers to confirm that they do not have the group, found no link to " + missing +
-           ". Start them, or remove them from this node's peers";
 }
 
 std::string cluster_view::absent_members() const {
@@ -63,8 +54,7 @@ std::string cluster_view::absent_members() const {
                                node);
         }
     }
-    const bool is_loading = others_->phase() == codec::node_phase::loading;
-    return is_loading && !is_closed() ? "this node is still loading, and may not know all members yet" : "";
+    return others_->knows_members() ? "" : "the cluster is not founded yet: see the status of this node";
 }
 
 } // namespace phoenix::replication::raft

@@ -41,7 +41,8 @@ public:
     // --- Calls from the groups.
 
     /// See member_list::add_founding().
-    void add_founding(std::uint64_t group, std::uint64_t cluster_id);
+    /// See member_host::allow_lone_founding().
+    void allow_lone_founding();
 
     // --- Queries.
 
@@ -51,20 +52,16 @@ public:
     /// Waits for the next tick. Call this before the functions below: a node ticks only once it has read its disk.
     [[nodiscard]] net::task<> until_tick();
 
-    /// The members, ascending.
+    /// The members, ascending; none until the cluster is founded.
     [[nodiscard]] std::vector<node_id> members() const;
 
-    /// True if the members are those of a Raft-managed list.
-    [[nodiscard]] bool is_raft_managed() const noexcept { return others_->members().number() != 0; }
-
-    /// True if a node is known to be no member. Not having heard of the node is not enough.
+    /// True if the cluster is founded, and a node is no member.
     [[nodiscard]] bool is_former(node_id node) const noexcept;
 
     /// Returns codec::member_zone::id, or nothing until the node's own row has arrived.
     [[nodiscard]] std::optional<std::uint64_t> zone_of(node_id node) const;
 
-    /// Each returns an error text if some node of that kind may be unlinked, otherwise an empty string.
-    [[nodiscard]] std::string absent_peers() const;
+    /// Returns an error text unless the cluster is founded, and all members are linked.
     [[nodiscard]] std::string absent_members() const;
 
 private:
@@ -72,9 +69,6 @@ private:
         node_id node = 0;
         bool has_groups = false;
     };
-
-    /// True if the members are configured or Raft-managed.
-    [[nodiscard]] bool is_closed() const noexcept { return !others_->members().configured().empty(); }
 
     const std::function<void()> request_tick_;
     const membership* others_ = nullptr;

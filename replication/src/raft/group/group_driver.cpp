@@ -28,8 +28,7 @@ group_driver::group_driver(hosted_group& group, shared_log* log, net::scope& wor
     }
     recorded_commit_ = group_.core().log().ever_committed();
     store_.restore_own();
-    report_founding();
-    if (group_.context().options.is_initial_member(group_.context().self.node)) {
+    if (group_.context().options.bootstrap_expect != 0 && !group_.keeps_list()) {
         work_.spawn(bootstrap_.run());
     }
     if (group_.voters_wanted != 0) {
@@ -42,7 +41,7 @@ void group_driver::receive(const message& received, std::uint64_t cluster_id) {
     // Two groups of one name count their terms and indexes independently. Raft would take their different entries for
     // equal ones, or let the later term overwrite the other group's committed log.
     const bool is_foreign = own != 0 && cluster_id != 0 && own != cluster_id;
-    if (is_foreign && cluster_id == group_.preferred_cluster_id && log_ != nullptr) {
+    if (is_foreign && cluster_id == group_.preferred_cluster_id && (log_ != nullptr || group_.keeps_list())) {
         // Only a leader shows that the other group works, and that it wants this node as a member.
         if (std::holds_alternative<append_request>(received.body)) {
             group_.discard(fmt::format("node {} leads the group that replaces it", received.from.node));
@@ -50,7 +49,8 @@ void group_driver::receive(const message& received, std::uint64_t cluster_id) {
     } else if (is_foreign) {
         const net::monotonic_time now = group_.context().loop.now();
         net::monotonic_time& due = foreign_log_due_.try_emplace(received.from.node, now).first->second;
-        if (now < due) {
+        // The member list says by itself which of its groups counts.
+        if (now < due || group_.keeps_list()) {
             return;
         }
         due = net::later(now, std::chrono::minutes(1));
@@ -74,18 +74,19 @@ void group_driver::receive(const message& received, std::uint64_t cluster_id) {
     }
 }
 
-void group_driver::report_founding() {
-    // Peers keep a founding. If a crash took it from this node, they would refuse the node after its second attempt.
-    if (has_reported_founding_ || (is_founder_ && group_.core().log().applied() == log_index(0))) {
-        return;
+net::task<> group_driver::start_empty() {
+    const net::semaphore::permit permit = co_await store_.until_idle();
+    for (const node_id node : group_.context().cluster.linked_hosts()) {
+        sender_.reset_peer(node);
     }
-    if (const std::uint64_t cluster_id = group_.core().log().members().cluster_id; cluster_id != 0) {
-        has_reported_founding_ = true;
-        // The member list has an id of its own. Its group may be the remains of a bootstrapping that has failed.
-        if (group_.name() != group_.context().options.list_group) {
-            group_.context().cluster.add_founding(group_.id(), cluster_id >> 32U);
-        }
+    // The transfers report their ends to the old state.
+    co_await net::next_turn();
+    if (group_.is_running()) {
+        writes_.clear();
+        group_.stop("the group starts again");
+        group_.start(*this, saved_state());
     }
+    is_emptying_ = false;
 }
 
 void group_driver::describe(codec::raft_survey& answer) const {
@@ -195,8 +196,10 @@ net::monotonic_time group_driver::run() {
     if (group_.yield_to_callers()) {
         return now; // a caller that continues asks for an earlier run
     }
+    if (group_.is_discarded() && log_ == nullptr && !std::exchange(is_emptying_, true)) {
+        work_.spawn(start_empty());
+    }
     finish_writes();
-    report_founding();
     recover_if_separated(group_);
     if (now >= replacement_due_ && group_.core().leading() != nullptr) {
         // The leader refuses the replacement while another change is pending, so the request is retried.
@@ -285,7 +288,6 @@ void group_driver::send(std::vector<message>& messages) {
 
 void group_driver::found(std::shared_ptr<bootstrap_request> request) {
     ++bootstraps_;
-    is_founder_ = true;
     ++group_.claims; // the bootstrap goes on even if its caller is cancelled
     work_.spawn(run_bootstrap(std::move(request)));
 }
@@ -297,7 +299,6 @@ net::task<> group_driver::run_bootstrap(std::shared_ptr<bootstrap_request> reque
     });
     try {
         co_await store_.found();
-        report_founding();
     } catch (const std::system_error&) {
         request->failure = std::current_exception();
     }

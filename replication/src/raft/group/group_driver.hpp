@@ -79,8 +79,8 @@ private:
 
     /// Checks the entries of a message (entry_checks.hpp). Returns false if it has refused a proposal.
     [[nodiscard]] bool screen(const message& received, std::uint64_t cluster_id);
-    /// Tells the node once that it has this group, so that it refuses a twin cluster.
-    void report_founding();
+    /// Drops the group's state in memory, and starts it again. Without a directory, a restart of all groups would lose them.
+    [[nodiscard]] net::task<> start_empty();
     /// Asks all linked nodes for a leader, if this member may have missed its removal.
     void look_for_leader(net::monotonic_time now);
     void perform(output& work);
@@ -106,9 +106,7 @@ private:
     net::monotonic_time leader_search_due_ = net::no_deadline;
     /// For each linked node that belongs to another group of this name, the time at which that is logged again.
     std::map<std::uint64_t, net::monotonic_time> foreign_log_due_;
-    bool has_reported_founding_ = false;
-    /// True if this process has begun to bootstrap the group. That is on the disk once an entry is applied.
-    bool is_founder_ = false;
+    bool is_emptying_ = false;
 };
 
 } // namespace phoenix::replication::raft

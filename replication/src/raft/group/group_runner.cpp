@@ -50,7 +50,7 @@ group_runner::group_runner(service_context& context, const group_map& groups,
     if (!content) {
         return;
     }
-    if (context.options.is_initial_member(context.self.node)) {
+    if (context.options.bootstrap_expect != 0) {
         promises_ = content->promises;
     }
     for (const group_file& each : content->files) {
@@ -105,7 +105,6 @@ void group_runner::start_groups(net::scope& children) {
     }
     tasks_ = &children;
     start_new_groups();
-    context_.has_read_groups.set();
     context_.links.announce({.disk = context_.self.disk,
                              .entry_kind_max = static_cast<std::uint8_t>(entry_kind_max),
                              .has_directory = log_.has_value()});
@@ -385,7 +384,7 @@ void group_runner::run_group(slot& own) {
         renew(fmt::format("node {} has found that this node lacks entries which it had reported as durable",
                           leader));
     }
-    if (hosted.is_discarded()) {
+    if (hosted.is_discarded() && log_) {
         stop_requested_.set();
     }
 }

@@ -104,7 +104,8 @@ void hosted_group::wake() {
 void hosted_group::discard(const std::string& why) {
     if (!std::exchange(is_discarded_, true)) {
         context_.loop.log(
-            net::log_level::warning, raft_component, "raft_group_discarded",
+            keeps_list() ? net::log_level::debug : net::log_level::warning, raft_component,
+            "raft_group_discarded",
             fmt::format("group {}: this node discards its data of the group, because {}", name_, why),
             {{"node", context_.self.node}, {"group", name_}, {"reason", why}});
         wake();
@@ -404,9 +405,7 @@ void hosted_group::recover() {
     const election_cause cause = is_stuck() ? election_cause::entry_skipped : election_cause::recovery;
     resume_applying();
     core_->set_unfit(false);
-    // The upper half stays, so that the node does not look like one of a twin cluster (codec::founding).
-    const std::uint64_t kept = core_->log().members().cluster_id >> 32U << 32U;
-    core_->recover(context_.loop.now(), kept | context_.loop.random() >> 32U | 1, cause);
+    core_->recover(context_.loop.now(), context_.loop.random() | 1, cause);
     wake();
 }
 

@@ -122,6 +122,15 @@ public:
     void discard(const std::string& why);
 
     /// True from discard() until the group has started again, without its data.
+    /// True for the group of the member list, which is created again whenever its voters are lost.
+    [[nodiscard]] bool keeps_list() const noexcept { return name_ == context_.options.list_group; }
+
+    /// False for that group if it concerns no operator: this node has no part in it, or no disk.
+    [[nodiscard]] bool is_reported() const noexcept {
+        return !keeps_list() || (!context_.options.directory.empty() && is_running() &&
+                                 core_->log().members().has(context_.self));
+    }
+
     [[nodiscard]] bool is_discarded() const noexcept { return is_discarded_; }
 
     /// Tells the observer that the node is about to stop.

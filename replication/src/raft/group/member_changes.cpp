@@ -187,7 +187,7 @@ public:
                 co_return holder;
             }
             const std::uint64_t rival = peers.find(&codec::raft_survey::is_bootstrapping);
-            const std::string absent = absent_nodes();
+            const std::string absent = group_.context().cluster.absent_members();
             if (is_claimed_ && rival == 0 && absent.empty()) {
                 co_return 0;
             }
@@ -216,16 +216,6 @@ private:
     [[nodiscard]] static node_id find_holder(const survey& peers) noexcept {
         const node_id holder = node_id(peers.find(&codec::raft_survey::has_group));
         return holder != 0 ? holder : node_id(peers.find(&codec::raft_survey::promised));
-    }
-
-    [[nodiscard]] std::string absent_nodes() const {
-        const service_context& context = group_.context();
-        std::string absent = context.cluster.absent_peers();
-        // Once there is a Raft-managed list, it tells whether the initial members still belong to the cluster.
-        if (absent.empty() && !context.cluster.is_raft_managed()) {
-            absent = absent_initial_members(context);
-        }
-        return absent.empty() ? context.cluster.absent_members() : absent;
     }
 
     hosted_group& group_;
@@ -407,6 +397,7 @@ net::task<> bootstrap_group(hosted_group* group, bool may_exist, net::nanosecond
         return std::string();
     };
     co_await group->wait_while(none, "bootstrapping", timeout);
+    group->context().cluster.allow_lone_founding();
     bootstrap_claim claim(*group);
     node_id holder = 0;
     try {
@@ -441,7 +432,7 @@ net::task<> bootstrap_without_asking(hosted_group* group) {
 }
 
 net::task<> discard_group(hosted_group* group, net::nanoseconds timeout) {
-    if (group->context().options.directory.empty()) {
+    if (group->context().options.directory.empty() && !group->keeps_list()) {
         refuse_request(*group, "discarding", "expected a service with a directory");
     }
     bool has_asked = false;

@@ -15,7 +15,7 @@
 
 #include "base/builtin_protocol.hpp"
 #include "base/options_check.hpp"
-#include "cluster/member_source.hpp"
+#include "cluster/member_host.hpp"
 #include "raft/group/group_metrics.hpp"
 #include "raft/group/group_runner.hpp"
 #include "raft/group/member_changes.hpp"
@@ -40,18 +40,6 @@ namespace phoenix::replication::raft {
 namespace {
 
 constexpr const char* stopped_reason = "the Raft service of this node has stopped";
-
-[[nodiscard]] net::task<bool> has_any_file(std::string folder) {
-    try {
-        const std::vector<std::string> names = co_await net::list_directory(folder);
-        co_return !names.empty();
-    } catch (const std::system_error& e) {
-        if (e.code() != std::errc::no_such_file_or_directory) {
-            throw;
-        }
-    }
-    co_return false;
-}
 
 [[nodiscard]] net::task<> create_subfolder(std::string parent, std::string folder) {
     try {
@@ -165,8 +153,6 @@ group raft_service::open(const std::string& name, state_machine& machine) {
     if (has_stopped_) {
         opened->second->close(stopped_reason);
     }
-    is_wanted_.set();
-    has_groups_.set();
     request_tick();
     return group(*opened->second);
 }
@@ -218,18 +204,15 @@ void raft_service::separate_from(std::uint64_t former_disk) noexcept {
     context_->former_disk = former_disk;
 }
 
-bool raft_service::is_separated() const noexcept {
-    return context_->former_disk.has_value();
+bool raft_service::has_other_disk(const member_id& member) const noexcept {
+    const codec::raft_hello* const greeting = member.node == context_->self.node
+                                                  ? &context_->links.own_greeting()
+                                                  : context_->links.greeting_of(member.node);
+    return greeting != nullptr && greeting->disk != member.disk;
 }
 
 bool raft_service::is_running() const noexcept {
     return runner_ != nullptr && runner_->is_running();
-}
-
-net::task<> raft_service::until_groups_read() {
-    if (!groups_.empty()) {
-        co_await context_->has_read_groups.wait();
-    }
 }
 
 const service_settings& raft_service::options() const noexcept {
@@ -237,12 +220,11 @@ const service_settings& raft_service::options() const noexcept {
 }
 
 void raft_service::write_metrics(telemetry::metric_writer& out) const {
-    if (groups_.empty()) {
-        return;
-    }
     group_metrics metrics(out, context_->options.metrics_groups_max);
     for (const auto& [id, each] : groups_) {
-        metrics.add(*each);
+        if (each->is_reported()) {
+            metrics.add(*each);
+        }
     }
     metrics.finish();
 }
@@ -252,36 +234,34 @@ void raft_service::write_metrics(telemetry::metric_writer& out) const {
 net::task<> raft_service::run() {
     const scope_exit guard([this] {
         has_stopped_ = true;
-        context_->has_read_groups.set();
         for (const auto& [id, each] : groups_) {
             each->close(stopped_reason);
         }
     });
-    try {
-        co_await until_needed();
-        co_await run_groups();
-    } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code()) || options().failure_stops_node) {
-            throw;
+    for (std::string logged;; co_await net::sleep_for(std::chrono::seconds(5))) {
+        try {
+            co_return co_await run_groups();
+        } catch (const std::system_error& e) {
+            // The member list stays in force without its group, so a node that has no other goes on, and tries again.
+            const bool has_others =
+                std::ranges::any_of(groups_, [](const auto& each) { return !each.second->keeps_list(); });
+            if (net::is_canceled(e.code()) || (has_others && options().failure_stops_node)) {
+                throw;
+            }
+            if (std::exchange(logged, e.what()) != e.what()) {
+                context_->loop.log(
+                    net::log_level::error, raft_component, "raft_failed",
+                    fmt::format("{}: {}",
+                                has_others ? "Raft groups cannot be used on this node until it is restarted"
+                                           : "this node cannot vote on the member list",
+                                e.what()),
+                    {{"reason", e.what()}});
+            }
+            if (has_others) {
+                co_return;
+            }
         }
-        context_->loop.log(
-            net::log_level::error, raft_component, "raft_failed",
-            fmt::format("Raft groups cannot be used on this node until it is restarted: {}", e.what()),
-            {{"reason", e.what()}});
     }
-}
-
-net::task<> raft_service::until_needed() {
-    co_await is_wanted_.wait();
-    if (groups_.empty() && !options().directory.empty()) {
-        const bool has_data = co_await has_any_file(options().directory);
-        if (has_data) {
-            co_return;
-        }
-    }
-    is_blank_ = groups_.empty();
-    co_await has_groups_.wait();
-    is_blank_ = false;
 }
 
 net::task<> raft_service::run_groups() {
@@ -289,7 +269,9 @@ net::task<> raft_service::run_groups() {
         // The node first checks that this release can read its directory and its backup. Otherwise, no file may change.
         co_await context_->cluster.until_tick();
     }
-    if (!options().parent.empty() && options().directory == options().parent + "/raft") {
+    // If the folder has vanished since, the path may lead to another disk, on which nothing must be created.
+    if (context_->self.disk == 0 && !options().parent.empty() &&
+        options().directory == options().parent + "/raft") {
         co_await create_subfolder(options().parent, options().directory);
     }
     std::optional<net::file> lock;
@@ -378,7 +360,7 @@ net::task<> raft_service::run_groups() {
     auto each = std::next(groups_.begin(), static_cast<std::ptrdiff_t>(std::min(first, groups_.size())));
     for (; each != groups_.end() && found.size() < count; ++each) {
         const hosted_group& group = *each->second;
-        found.push_back({group.status(), group.last_test, group.has_failed_requests()});
+        found.push_back({group.status(), group.last_test, group.has_failed_requests(), group.is_reported()});
     }
     return found;
 }
@@ -593,8 +575,9 @@ void raft_service::receive(net::monotonic_time /*now*/, link_id link, const code
 void raft_service::dispatch(node_id node, const codec::received_frame& frame) {
     const codec::limits bounds;
     if (!is_running()) {
-        answer_while_dormant(node, frame);
-    } else if (frame.kind() == codec::frame_kind::raft_hello) {
+        return;
+    }
+    if (frame.kind() == codec::frame_kind::raft_hello) {
         runner_->receive(node, codec::decode<codec::raft_hello>(frame, bounds));
     } else if (frame.kind() == codec::frame_kind::raft_steps) {
         runner_->receive(node, codec::decode<codec::raft_steps>(frame, bounds));
@@ -607,28 +590,9 @@ void raft_service::dispatch(node_id node, const codec::received_frame& frame) {
     }
 }
 
-void raft_service::answer_while_dormant(node_id node, const codec::received_frame& frame) {
-    if (frame.kind() != codec::frame_kind::raft_survey) {
-        return;
-    }
-    is_wanted_.set();
-    // The peer repeats its question until this node has looked at its disk.
-    const auto question = codec::decode<codec::raft_survey>(frame, codec::limits());
-    if (is_blank_ && !question.is_answer && question.number != 0) {
-        context_->links.send(node,
-                             codec::encode(codec::raft_survey{.group = question.group,
-                                                              .number = question.number,
-                                                              .initial_members = options().bootstrap_expect,
-                                                              .is_answer = true}));
-    }
-}
-
 void raft_service::tick(net::monotonic_time now, protocol_output& out) {
-    if (!is_wanted_.is_set()) {
-        return;
-    }
     if (is_running()) {
-        if (std::exchange(has_unusable_link_, false)) {
+        if (groups_.size() > 1 && std::exchange(has_unusable_link_, false)) {
             context_->loop.log(net::log_level::error, raft_component, "raft_frames_too_small",
                                fmt::format("Raft groups cannot reach other nodes: raise "
                                            "tuning.delta.frames.frame_bytes_max to {} on all members",

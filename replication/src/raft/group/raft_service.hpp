@@ -1,9 +1,5 @@
 // The Raft groups of a node. Every node has this service; programs use it through node::open_group().
 //
-// The service is dormant until a group is opened: it has no files, and sends nothing. If a peer asks whether this node
-// has some group, the service looks for data on disk. It starts if there is any, and otherwise answers that it has
-// none.
-//
 // A member of a group is a node together with its data directory. If the directory was emptied or is a copy, the node
 // automatically rejoins as a new member, unless node_options::on_copy applies. A node without a directory rejoins at
 // every start.
@@ -52,9 +48,10 @@ struct group_snapshot {
 /// The status of a group on this node, with the result of raft_service::test_groups().
 struct tested_group {
     group_status status;
-    /// See hosted_group for these two.
+    /// See hosted_group for these three.
     std::string last_test;
     bool has_failed_requests = false;
+    bool is_reported = true;
 };
 
 class raft_service final : public builtin_protocol {
@@ -96,13 +93,11 @@ public:
     /// group that still has that member, and so becomes its only voter. Call this before the node's first tick.
     void separate_from(std::uint64_t former_disk) noexcept;
 
-    [[nodiscard]] bool is_separated() const noexcept;
+    /// True if the node of a member is this one or a linked one, and has another directory by now.
+    [[nodiscard]] bool has_other_disk(const member_id& member) const noexcept;
 
     /// True once the data on disk has been loaded.
     [[nodiscard]] bool is_running() const noexcept;
-
-    /// Waits until the groups that are open have been read from disk, or until the service has failed.
-    [[nodiscard]] net::task<> until_groups_read();
 
     [[nodiscard]] const service_settings& options() const noexcept;
 
@@ -164,9 +159,6 @@ public:
 private:
     [[nodiscard]] std::string_view name() const noexcept override { return "raft"; }
 
-    /// True because each group has its own members, and because one group decides who is a member of the cluster.
-    [[nodiscard]] bool serves_non_members() const noexcept override { return true; }
-
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
@@ -187,9 +179,6 @@ private:
     void divide_memory() noexcept;
     void report_log_bytes(net::monotonic_time now);
 
-    /// Waits until a group is open, or until a peer's question has made the service find data on disk.
-    [[nodiscard]] net::task<> until_needed();
-    void answer_while_dormant(node_id node, const codec::received_frame& frame);
     [[nodiscard]] net::task<> run_groups();
 
     /// Runs the groups under one member id. If `doubt` is not empty, it says why the old data must be dropped first.
@@ -202,11 +191,6 @@ private:
     group_runner* runner_ = nullptr;
     /// True if a link has come up whose frames are too small for Raft, until that is logged.
     bool has_unusable_link_ = false;
-    /// Set by the first group, and by the first question of a peer.
-    net::event is_wanted_;
-    net::event has_groups_;
-    /// True while the service is dormant, and knows that it has no data.
-    bool is_blank_ = false;
     bool has_stopped_ = false;
     bool is_leaving_ = false;
     /// The number of active calls of give_up_votes().

@@ -50,8 +50,6 @@ public:
     std::function<std::uint64_t()> cluster_time;
     peer_links links;
     cluster_view cluster;
-    /// See raft_service::until_groups_read().
-    net::event has_read_groups;
     /// The size of the entries at which a group takes a snapshot for the sake of node_options::memory_max. As much may
     /// stay in its log afterwards.
     std::size_t log_share = SIZE_MAX;

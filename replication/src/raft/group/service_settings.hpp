@@ -14,17 +14,12 @@ namespace phoenix::replication::raft {
 struct service_settings : service_options {
     /// As in node_options.
     std::size_t bootstrap_expect = 0;
-    net::nanoseconds bootstrap_delay = {};
     /// False if the limits of the cluster do not allow frames of the default size, which Raft needs.
     bool has_full_frames = true;
     /// The node's directory, if it has one. The service creates `directory` if that is its subfolder `raft`.
     std::string parent = {};
-    /// The group that keeps the member list; empty unless that is Raft-managed.
+    /// The group that keeps the member list.
     std::string list_group = {};
-
-    [[nodiscard]] bool is_initial_member(node_id node) const noexcept {
-        return node != 0 && node <= bootstrap_expect;
-    }
 };
 
 } // namespace phoenix::replication::raft

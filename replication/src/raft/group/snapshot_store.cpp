@@ -321,7 +321,7 @@ net::task<> snapshot_store::found() {
         throw_error(errc::invalid_request, "bootstrapping group " + group_.name() + ": it exists already");
     }
     // A sole member with a damaged log looks like a new node. An empty group would hide the loss from its clients.
-    if (context.has_damaged_files) {
+    if (context.has_damaged_files && !group_.keeps_list()) {
         throw_error(
             errc::invalid_request,
             fmt::format("bootstrapping group {}: its data may be in the files {}/damaged-*. To give it "

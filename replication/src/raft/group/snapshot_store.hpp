@@ -43,6 +43,9 @@ public:
     /// once the snapshot is durable; the state is restored afterwards. Throws the errors of net::file.
     [[nodiscard]] net::task<> install(partial_snapshot* arrived, member_id from, std::uint64_t session);
 
+    /// Waits until no snapshot is being saved or restored. None is, for as long as the result exists.
+    [[nodiscard]] auto until_idle() { return busy_.acquire(); }
+
     /// Bootstraps the group with this node as its only member.
     [[nodiscard]] net::task<> found();
 

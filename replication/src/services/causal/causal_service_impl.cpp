@@ -359,7 +359,7 @@ std::size_t causal_service_impl::checkpoint_threshold() const {
         return worthwhile;
     }
     // The first member saves for all. The others step in one by one, or each of them would send its state.
-    const std::vector<node_id> others = shard_.others().other_members();
+    const std::vector<node_id> others = shard_.others().other_nodes();
     const auto rank =
         static_cast<std::size_t>(std::ranges::lower_bound(others, objects_.self().node) - others.begin());
     return rank == 0 ? worthwhile : worthwhile + 2 * quarter + quarter * (rank - 1) / others.size();

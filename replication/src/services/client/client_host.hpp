@@ -32,6 +32,9 @@ public:
     /// Returns a number that changes whenever the result of a level_check may have changed.
     [[nodiscard]] virtual std::uint64_t level_progress() const noexcept = 0;
 
+    /// Rejects a level that the node cannot count.
+    [[nodiscard]] virtual result<> expect_members(const consistency_level& wanted) const = 0;
+
     /// See format_catalog::admit().
     [[nodiscard]] virtual std::string admit_format(const codec::data_format& written) = 0;
 

@@ -196,6 +196,9 @@ void client_server::receive_write(const rpc_call& call, const codec::client_writ
 void client_server::carry_out(client_link& link, const codec::client_write& write, unsent_result& answer) {
     answer.status = admit_write(link, write);
     if (answer.status) {
+        answer.status = host_.expect_members(requested_level(write));
+    }
+    if (answer.status) {
         answer.status = apply(write);
     }
     if (!answer.status) {

@@ -242,7 +242,7 @@ void presence_service::observe_members() {
 }
 
 bool presence_service::is_current(const crdt::replica_id& process) const noexcept {
-    return others_->members().is_listed(process.node) && !is_replaced(process);
+    return others_->members().is_known(process.node) && !is_replaced(process);
 }
 
 bool presence_service::is_replaced(const crdt::replica_id& process) const noexcept {

@@ -1,6 +1,6 @@
 // Counts acknowledgements over the member list, and waits for them. Writes and reads share this code.
 //
-//   const acknowledgements now = members.count(true, [&](const known_peer& peer) { return ...; });
+//   const acknowledgements now = members.count(wanted, true, [&](const known_peer& peer) { return ...; });
 //
 // Use it only on the loop's thread.
 #pragma once
@@ -26,9 +26,10 @@ public:
     void set_fenced(bool is_fenced) noexcept { counts_self_ = !is_fenced; }
 
     /// Counts this node if `has_self` is true. Counts another member if `has_acknowledged` returns true for the
-    /// member's latest incarnation.
+    /// member's latest incarnation. For the levels that do not depend on the members, every known node counts.
     [[nodiscard]] acknowledgements
-    count(bool has_self, const std::function<bool(const known_peer&)>& has_acknowledged) const;
+    count(consistency_level wanted, bool has_self,
+          const std::function<bool(const known_peer&)>& has_acknowledged) const;
 
 private:
     const shard_membership& others_;

@@ -14,7 +14,7 @@ net::task<result<acknowledgements>> read_tracker::read_barrier(consistency_level
     const net::monotonic_time deadline = net::later(began, timeout);
     poll read;
     for (bool has_time = true;;) {
-        acknowledgements found = count(read);
+        acknowledgements found = count(read, wanted);
         if (wanted.is_met_by(found) || !has_time || deadline <= loop_.now()) {
             waits_.add(wanted.is_met_by(found), loop_.now() - began);
             co_return wanted.check(std::move(found), outcome::rejected);
@@ -24,15 +24,17 @@ net::task<result<acknowledgements>> read_tracker::read_barrier(consistency_level
     }
 }
 
-acknowledgements read_tracker::count(poll& read) const {
-    if (read.self != delta_.self()) {
+acknowledgements read_tracker::count(poll& read, consistency_level wanted) const {
+    // An answer from before the present generation may lack the writes that a change of the members has spread.
+    if (read.self != delta_.self() || read.generation != delta_.members().generation()) {
         read = poll();
         read.self = delta_.self();
+        read.generation = delta_.members().generation();
     }
     collect_answers(read);
     // A node that has skipped changes has the batches of an answer without their writes, so no answer counts.
     const bool is_complete = !delta_.has_skipped_changes();
-    return members_.count(is_complete && delta_.acks().has_opened(), [&](const known_peer& peer) {
+    return members_.count(wanted, is_complete && delta_.acks().has_opened(), [&](const known_peer& peer) {
         return is_complete && has_acknowledged(read, peer);
     });
 }

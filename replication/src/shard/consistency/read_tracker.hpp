@@ -29,8 +29,9 @@ class read_tracker {
 public:
     /// The progress of one read.
     struct poll {
-        /// The incarnation that asked. A later incarnation starts over.
+        /// The incarnation that asked, and the generation of its members. If either changes, the read starts over.
         crdt::replica_id self;
+        std::uint64_t generation = 0;
         /// The number of the question on each link; 0 once it is answered.
         std::map<link_id, std::uint64_t> probes;
         /// The vector that each process had when it answered.
@@ -45,7 +46,7 @@ public:
                                                                    net::nanoseconds timeout);
 
     /// The steps of read_barrier(), for a caller that repeats them after each tick.
-    [[nodiscard]] acknowledgements count(poll& read) const;
+    [[nodiscard]] acknowledgements count(poll& read, consistency_level wanted = consistency_level::all) const;
     void ask_linked(poll& read);
 
     [[nodiscard]] const wait_totals& waits() const noexcept { return waits_; }

@@ -75,7 +75,7 @@ void token_tracker::raise_agreed(const batch_vector& seen) {
         return;
     }
     // A hash matches only equal entries. A member with more batches than this node would never reach the token.
-    const std::vector<node_id> members = others.other_members();
+    const std::vector<node_id> members = others.other_nodes();
     for (const auto& each : candidates) {
         const std::uint64_t own = hash_former(seen, each.first, each.second);
         const auto agrees = [&](node_id member) {

@@ -28,7 +28,7 @@ namespace phoenix::replication::detail {
     const auto row = rows.find(node);
     const bool may_lack_writes = row != rows.end() && row->second.may_lack_writes();
     return std::ranges::any_of(delta_.acks().links(), [&](const auto& each) {
-        return each.second.peer.node == node && (may_lack_writes || each.second.empty_hops > 0);
+        return each.second.peer.node == node && (may_lack_writes || each.second.is_empty);
     });
 }
 

@@ -70,7 +70,7 @@ acknowledgements write_tracker::acknowledged(const write_mark& mark, consistency
     batches.merge(received);
     const bool has_self = wanted.is_durable() ? on_disk_.is_durable_here(batches) : is_joined_here;
     // A peer also acknowledges batches whose changes it has skipped, so its vector alone is no proof.
-    return members_.count(has_self, [&](const known_peer& peer) {
+    return members_.count(wanted, has_self, [&](const known_peer& peer) {
         return (wanted.is_durable() ? on_disk_.is_durable_at(peer.replica, batches)
                                     : batches.leq(peer.has)) &&
                delta_.others().has_applied_all(peer.replica.node, mark.type);
@@ -97,6 +97,29 @@ net::task<result<acknowledgements>> write_tracker::until_acknowledged(write_mark
     }
 }
 
+[[gnu::cold]] net::task<result<acknowledgements>> write_tracker::until_spread(std::vector<node_id> with_disks,
+                                                                              net::monotonic_time deadline) {
+    work_.set();
+    const write_mark own = mark();
+    const batch_vector owed = delta_.joined();
+    request_sync(own, consistency_level::majority.durable());
+    await_reports(owed);
+    const auto has_all = [&](const known_peer& peer) {
+        const bool has_disk = std::ranges::binary_search(with_disks, peer.replica.node);
+        return (has_disk ? on_disk_.is_durable_at(peer.replica, owed) : owed.leq(peer.has)) &&
+               delta_.others().has_applied_all(peer.replica.node);
+    };
+    for (bool has_time = true;;) {
+        const bool has_self =
+            on_disk_.has_disk() ? on_disk_.is_durable_here(owed) : owed.leq(delta_.joined());
+        acknowledgements found = members_.count(consistency_level::majority, has_self, has_all);
+        if (consistency_level::majority.is_met_by(found) || !has_time) {
+            co_return consistency_level::majority.check(std::move(found));
+        }
+        has_time = co_await reported_.wait_until(deadline);
+    }
+}
+
 void write_tracker::await_reports(const batch_vector& batches) {
     if (delta_.acks().await(loop_.now(), batches)) {
         work_.set();
@@ -111,7 +134,8 @@ void write_tracker::request_sync(const write_mark& mark, consistency_level wante
 }
 
 std::uint64_t write_tracker::progress() const noexcept {
-    return delta_.others().peers().changes() + delta_.members().changes().count() + on_disk_.changes();
+    return delta_.others().peers().changes() + delta_.members().changes().count() +
+           delta_.members().generation_changes() + on_disk_.changes();
 }
 
 void write_tracker::update() {

@@ -54,6 +54,11 @@ public:
     [[nodiscard]] net::task<result<acknowledgements>>
     acknowledge_writes(std::uint64_t type, consistency_level wanted, net::nanoseconds timeout);
 
+    /// Waits until a majority of the members has everything that this node has. The nodes in `with_disks`, which is
+    /// ascending, count only once it is on their disks.
+    [[nodiscard]] net::task<result<acknowledgements>> until_spread(std::vector<node_id> with_disks,
+                                                                   net::monotonic_time deadline);
+
     /// Must be called before the replicator's tick.
     void before_tick() noexcept;
 

@@ -18,33 +18,6 @@ constexpr net::nanoseconds refusal_grace = std::chrono::seconds(1);
 /// A report names an origin in up to three lists, with at most 30 bytes each.
 constexpr std::size_t report_bytes_per_origin = 128;
 
-[[nodiscard]] std::string describe_new_beginning(node_id emptied, node_id other) {
-    return fmt::format(
-        "node {0} belongs to nodes that lost their data, and went on without knowing node {1}, which "
-        "has that data. The two exchange nothing. To keep the data of node {1}, stop node {0} and the "
-        "nodes that are linked to it, and restart them empty",
-        emptied, other);
-}
-
-/// True if a node exchanges no data with this one, because a Raft-managed list lacks it.
-[[nodiscard]] bool is_held_back(const member_list& members, node_id node) noexcept {
-    return members.number() != 0 && !members.is_listed(node);
-}
-
-/// Returns the report with only those ended incarnations that are also in `known`. That does not change the verdict,
-/// which compares them with those of a closing that this node has completed.
-[[nodiscard]] closing_state without_news(closing_state report, const crdt::dot_vector& known) {
-    const crdt::dot_vector reported = std::exchange(report.standing.ended, {});
-    for (const crdt::dot_vector* const ended : {&reported, &known}) {
-        for (const crdt::dot_vector::entry& each : *ended) {
-            if (reported.is_closed(each.replica) && known.is_closed(each.replica)) {
-                report.standing.ended.advance(each.replica, crdt::dot_vector::closed);
-            }
-        }
-    }
-    return report;
-}
-
 } // namespace
 
 std::string describe_outdated(node_id node) {
@@ -64,7 +37,6 @@ std::span<const codec::frame_kind> closings::kinds() const noexcept {
 
 void closings::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     links_[link] = {peer.replica};
-    met_.insert(peer.replica.node);
     reported_.reset();
     ledger_.meet(delta_.self());
     // The link may bring a batch, and be gone again before a tick sees that the view has changed.
@@ -126,21 +98,21 @@ void closings::receive_state(net::monotonic_time now, link_id link, const closin
         }
     }
     watch_members();
-    // A newcomer may have batches of the incarnations that it reports as ended, and cannot deliver them yet. A closing
-    // of these would lock it out. So they count only once it is a member, in watch_members().
-    const closing_verdict verdict = is_held_back(members_, from.peer.node)
-                                        ? ledger_.receive(contents(), without_news(theirs, ledger_.ended()))
-                                        : ledger_.receive(contents(), theirs);
+    closing_verdict verdict = ledger_.receive(contents(), theirs);
+    if (verdict == closing_verdict::peer_has_ended) {
+        // The next closing needs this peer, so it cannot replace the promise.
+        kept_out_[from.peer.node] = ledger_.promised().id;
+        if (is_promise_abandoned()) {
+            ledger_.break_promise();
+            verdict = ledger_.receive(contents(), theirs);
+        }
+    }
     switch (verdict) {
     case closing_verdict::self_is_outdated:
         members_.mark_outdated();
         return refuse(now, link, describe_outdated(members_.self()));
     case closing_verdict::peer_is_outdated:
         return refuse(now, link, describe_outdated(from.peer.node));
-    case closing_verdict::peer_began_anew:
-        return refuse(now, link, describe_new_beginning(from.peer.node, members_.self()));
-    case closing_verdict::self_began_anew:
-        return refuse(now, link, describe_new_beginning(members_.self(), from.peer.node));
     case closing_verdict::peer_has_ended:
         return refuse(now, link, fmt::format("a closing is under way that ends {}", to_string(from.peer)));
     case closing_verdict::accepted:
@@ -150,6 +122,33 @@ void closings::receive_state(net::monotonic_time now, link_id link, const closin
     apply_completed(now);
     if (view_ != 0 && !offer_ && is_answered(theirs.promised) && theirs.promised.holders == holders_) {
         offer_ = theirs.promised;
+    }
+}
+
+bool closings::is_promise_abandoned() const {
+    const codec::closing_id& id = ledger_.promised().id;
+    const crdt::replica_id closer = from_wire(id.closer);
+    // A report that knows of the closer's end is final: its sender can hear of a completion only from another holder.
+    const auto denies_completion = [&](node_id node) {
+        const auto refused = kept_out_.find(node);
+        return (refused != kept_out_.end() && refused->second == id) ||
+               std::ranges::any_of(links_, [&](const auto& each) {
+                   const std::optional<closing_standing>& report = each.second.standing;
+                   return each.second.peer.node == node && report && report->ended.is_closed(closer) &&
+                          report->completed < id;
+               });
+    };
+    return ledger_.ended().is_closed(closer) &&
+           std::ranges::all_of(barriers_.participants(), denies_completion);
+}
+
+void closings::watch_closer() {
+    const codec::closing_id& id = ledger_.promised().id;
+    const crdt::replica_id closer = from_wire(id.closer);
+    const bool has_ended = ledger_.ended().is_closed(closer) || !members_.is_known(closer.node);
+    if (ledger_.promised().exists() && has_ended && std::exchange(orphaned_, id) != id) {
+        ledger_.note_ended(closer, false);
+        ledger_.announce();
     }
 }
 
@@ -277,14 +276,6 @@ void closings::watch_members() {
             ledger_.note_ended({node, before}, false);
         }
     }
-    for (const auto& [id, link] : links_) {
-        if (link.standing && !link.standing->ended.leq(ledger_.ended()) &&
-            !is_held_back(members_, link.peer.node)) {
-            for (const crdt::dot_vector::entry& each : link.standing->ended) {
-                ledger_.note_ended(each.replica, true);
-            }
-        }
-    }
 }
 
 void closings::note_ended(const crdt::replica_id& process) {
@@ -336,27 +327,16 @@ crdt::dot_vector closings::find_ended() const {
     return ended;
 }
 
-node_id closings::find_guest() const {
-    // A node may be ahead of this one's list, as while the configuration is being changed. A closing would lock it out.
-    const auto guest = std::ranges::find_if(met_, [this](node_id node) {
-        const auto row = members_.rows().find(node);
-        return row != members_.rows().end() && !members_.is_listed(node) && !row->second.is_removed() &&
-               !row->second.is_banned() && !delta_.others().is_linked(node);
-    });
-    return guest != met_.end() ? *guest : node_id();
-}
-
 node_id closings::find_absent() const {
     const std::vector<node_id> others = barriers_.participants();
     const auto absent =
         std::ranges::find_if(others, [this](node_id node) { return !delta_.others().is_linked(node); });
-    return absent != others.end() ? *absent : find_guest();
+    return absent != others.end() ? *absent : node_id();
 }
 
 std::uint64_t closings::view() const {
-    return acks_.has_opened() && find_guest() == 0 && !(may_miss_members_ && may_miss_members_())
-               ? barriers_.view()
-               : 0;
+    // An unfounded node does not know who holds the data. Its closing would shut out the cluster that it joins later.
+    return acks_.has_opened() && delta_.others().knows_members() ? barriers_.view() : 0;
 }
 
 // --- The steps of a closing.
@@ -371,14 +351,12 @@ net::task<> closings::pass() {
 
 void closings::review() {
     check_view();
+    watch_closer();
     if (find_ended().leq(completed().ended)) {
         closing_due_ = net::no_deadline;
     } else if (closing_due_ == net::no_deadline) {
-        // The pause lets one closing serve several restarts. A node that knows no other may yet be dialled by one.
-        const bool is_alone =
-            members_.is_cluster() && members_.configured().empty() && members_.rows().size() == 1;
-        closing_due_ =
-            net::later(now_, is_alone ? delta_.options().acks.repeat_interval : options_.interval / 4);
+        // The pause lets one closing serve several restarts.
+        closing_due_ = net::later(now_, options_.interval / 4);
     }
     if (wants() > sealed_wants_ || find_opening() != nullptr) {
         barriers_.request_seal();

@@ -32,10 +32,8 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
-#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -55,9 +53,6 @@ public:
 
     [[nodiscard]] std::string_view name() const noexcept override { return "gc"; }
 
-    /// Such nodes take part in Raft groups.
-    [[nodiscard]] bool serves_non_members() const noexcept override { return true; }
-
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
@@ -68,9 +63,6 @@ public:
     /// True if the host must drop all further frames of a link. The link stays for a moment, so that the peer can find
     /// out why.
     [[nodiscard]] bool is_refused(link_id link) const noexcept { return refused_.contains(link); }
-
-    /// While `may_miss` returns true, this node takes part in no closing.
-    void set_may_miss_members(std::function<bool()> may_miss) { may_miss_members_ = std::move(may_miss); }
 
     /// Adds this node's part in closings to a row of barriers::seal(). The ledger must be saved before it is published.
     void seal(codec::barrier& row);
@@ -106,10 +98,10 @@ public:
     /// The time from which ended incarnations call for a closing; no_deadline if all are closed.
     [[nodiscard]] net::monotonic_time due() const noexcept { return closing_due_; }
 
-    /// Returns a guest, or else a participant without a link; 0 if there is none.
+    /// Returns a participant without a link; 0 if there is none.
     [[nodiscard]] node_id find_absent() const;
 
-    [[nodiscard]] bool may_open() const { return view() != 0 && delta_.others().knows_members(); }
+    [[nodiscard]] bool may_open() const { return view() != 0; }
 
     /// Begins a closing, and returns the request of its first barrier. The next seal() makes this process the closer,
     /// unless the view has changed until then.
@@ -155,6 +147,10 @@ private:
 
     [[nodiscard]] copy_contents contents() const;
     void receive_state(net::monotonic_time now, link_id link, const closing_state& theirs);
+    /// True if the promised closing can never complete: its closer has ended, and no holder has heard of a completion.
+    [[nodiscard]] bool is_promise_abandoned() const;
+    /// Tells the peers once that the closer of the promise has ended, so that their reports show the same.
+    void watch_closer();
     void refuse(net::monotonic_time now, link_id link, std::string reason);
     void send_reports(protocol_output& out);
     /// Acts on a closing that has completed since the last call.
@@ -168,8 +164,6 @@ private:
     [[nodiscard]] std::vector<crdt::replica_id> find_holders() const;
     /// Returns the incarnations that a closing would close now.
     [[nodiscard]] crdt::dot_vector find_ended() const;
-    /// Returns a node that has had a link to this process, and is neither a participant nor removed; 0 if there is none.
-    [[nodiscard]] node_id find_guest() const;
     /// Returns barriers::view(); 0 while this node may not know all holders.
     [[nodiscard]] std::uint64_t view() const;
 
@@ -196,16 +190,16 @@ private:
     barriers& barriers_;
     const gc_options& options_;
     change_signal& ticked_;
-    std::function<bool()> may_miss_members_;
     std::map<link_id, link_state> links_;
     std::map<link_id, refusal> refused_;
+    /// The nodes that a promise has kept out, with its id; and the last promise of which watch_closer() has told.
+    std::map<node_id, codec::closing_id> kept_out_;
+    codec::closing_id orphaned_;
     /// For each row of the member list, its incarnation as of `arrivals_`.
     std::map<node_id, std::uint64_t> incarnations_;
     std::uint64_t arrivals_ = 0;
     /// For each closer, the last first barrier that this process has answered.
     std::map<node_id, codec::vector_entry> openings_;
-    /// The nodes that have had a link to this process.
-    std::set<node_id> met_;
 
     /// The closer and the request of the last first barrier that this process has answered.
     codec::vector_entry answered_;

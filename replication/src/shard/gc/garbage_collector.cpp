@@ -104,21 +104,20 @@ void garbage_collector::report_late_renewals(net::monotonic_time now, protocol_o
 }
 
 std::vector<node_id> garbage_collector::absent() const {
-    std::vector<node_id> nodes = delta_.others().other_members();
+    std::vector<node_id> nodes = delta_.others().other_nodes();
     std::erase_if(nodes, [this](node_id node) { return delta_.others().is_linked(node); });
     return nodes;
 }
 
 void garbage_collector::check_absences(net::monotonic_time now, protocol_output& out) {
-    check_unknown_nodes(out);
     std::vector<node_id> nodes = absent();
-    census_.count_expired(!nodes.empty() || named_nodes_);
+    census_.count_expired(!nodes.empty());
     // The pressure may come and go between two checks. The sweepers of placed shards are not counted here.
     const bool has_expired =
         std::exchange(expired_early_, expiry_.expired_early()) != expiry_.expired_early();
     if (nodes.empty() && has_expired) {
         // Two other members may lack their link to each other.
-        nodes = delta_.others().other_members();
+        nodes = delta_.others().other_nodes();
         std::erase_if(nodes, [this](node_id node) {
             const known_peer* const known = delta_.others().find_latest(node);
             return known != nullptr && std::min(known->joined_us, known->stable_us) > delta_.times().stable();
@@ -136,41 +135,7 @@ void garbage_collector::check_absences(net::monotonic_time now, protocol_output&
             {{"peer", nodes.front()}});
     }
     has_warned_of_expiry_ = !nodes.empty() && (has_warned_of_expiry_ || is_early);
-    check_due_ = nodes.empty() && !named_nodes_ ? net::no_deadline : net::later(now, options_.interval);
-}
-
-void garbage_collector::await_unknown_nodes(std::function<std::size_t()> named_nodes) {
-    named_nodes_ = std::move(named_nodes);
-    delta_.times().set_unknown_members(count_unknown_nodes());
-    check_due_ = {};
-}
-
-std::size_t garbage_collector::count_unknown_nodes() const {
-    const std::size_t known = members_.rows().size() - members_.rows().count(members_.self());
-    return members_.configured().empty() ? std::max(named_nodes_(), known) - known : 0;
-}
-
-void garbage_collector::check_unknown_nodes(protocol_output& out) {
-    if (!named_nodes_) {
-        return;
-    }
-    std::uint64_t unknown = count_unknown_nodes();
-    // Unlike a member, such a node may not exist at all. A provisional time may make live objects look expired.
-    if (unknown > 0 && !objects_.is_time_provisional() &&
-        (census_.is_above_bound(census_.expired_bytes()) ||
-         (census_.is_pressed() && census_.expired_bytes() > 0))) {
-        out.log(net::log_level::warning, "unknown_peers_skipped",
-                fmt::format(
-                    "expiry no longer waits for {} of the dialled peers, which have never answered: start "
-                    "them, or remove their addresses",
-                    unknown),
-                {{"unknown", unknown}});
-        unknown = 0;
-    }
-    delta_.times().set_unknown_members(unknown);
-    if (unknown == 0) {
-        named_nodes_ = nullptr;
-    }
+    check_due_ = nodes.empty() ? net::no_deadline : net::later(now, options_.interval);
 }
 
 void garbage_collector::answer(net::monotonic_time now) {

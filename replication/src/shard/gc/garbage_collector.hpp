@@ -68,10 +68,7 @@ public:
         check_due_ = {};
     }
 
-    void link_down(net::monotonic_time /*now*/, link_id /*link*/) noexcept override {
-        check_due_ = {};
-        rights_.link_down();
-    }
+    void link_down(net::monotonic_time /*now*/, link_id /*link*/) noexcept override { check_due_ = {}; }
 
     void receive(net::monotonic_time /*now*/, link_id /*link*/,
                  const codec::received_frame& /*frame*/) override {}
@@ -93,11 +90,6 @@ public:
     [[nodiscard]] std::size_t copied_bytes() const noexcept {
         return forgetter_.copied_bytes() + collector_.copied_bytes();
     }
-
-    /// Holds expiry back while this node dials more nodes than it has ever heard of, within the bound on pinned data.
-    /// Call it after reading the disk: such a node may have joined meanwhile, and be the only one that has a renewal.
-    /// `named_nodes` returns the number of other nodes that the configured peers may stand for.
-    void await_unknown_nodes(std::function<std::size_t()> named_nodes);
 
     /// Returns the ids of the members that cannot be reached, ascending.
     [[nodiscard]] std::vector<node_id> absent() const;
@@ -125,9 +117,7 @@ private:
     void answer(net::monotonic_time now);
     /// Watches the data that absent members pin. Only for the shard of the ordinary objects.
     void check_absences(net::monotonic_time now, protocol_output& out);
-    void check_unknown_nodes(protocol_output& out);
     void report_late_renewals(net::monotonic_time now, protocol_output& out);
-    [[nodiscard]] std::size_t count_unknown_nodes() const;
 
     gc_options options_;
     object_store& objects_;
@@ -171,9 +161,6 @@ private:
     /// The late renewals that were logged, and the earliest time for the next warning.
     std::uint64_t reported_renewals_ = 0;
     net::monotonic_time renewals_due_{};
-
-    /// Set only while expiry waits for unknown nodes.
-    std::function<std::size_t()> named_nodes_;
 
     /// A sealed barrier row, to be published once `unsaved_` is on disk.
     std::optional<codec::barrier> draft_;

@@ -76,15 +76,7 @@ bool rights_collector::is_heir_of(const crdt::replica_id& holder) const {
         return holder < self;
     }
     // That includes a node without a row, which is from another cluster, whose backup was restored here.
-    return !std::ranges::binary_search(barriers_.participants(), holder.node) &&
-           members_.is_listed(self.node) && barriers_.is_first_member();
-}
-
-void rights_collector::link_down() noexcept {
-    // A node that is not listed counts as a member while it is linked, so the next search must visit all objects.
-    if (!members_.configured().empty()) {
-        searched_ = 0;
-    }
+    return !std::ranges::binary_search(barriers_.participants(), holder.node) && barriers_.is_first_member();
 }
 
 } // namespace phoenix::replication

@@ -28,9 +28,6 @@ public:
     /// change of member_list::arrivals(): the heirs may then be others, also in objects that have not changed.
     [[nodiscard]] net::task<> run();
 
-    /// Must be called when a link has ended.
-    void link_down() noexcept;
-
 private:
     /// The rights of an ended holder in one object.
     struct holding {

@@ -130,7 +130,7 @@ net::task<> tombstone_collector::raise_watermark(collection& round) {
     const auto has_batches = [&](node_id node) {
         return delta_.others().has_joined(node, round.mark.batches);
     };
-    early_collections_ += std::ranges::all_of(delta_.others().other_members(), has_batches) ? 0 : 1;
+    early_collections_ += std::ranges::all_of(delta_.others().other_nodes(), has_batches) ? 0 : 1;
     delta_.raise_watermark(round.mark);
 }
 

@@ -100,15 +100,15 @@ void ack_exchange::update_dependence(peer_link& link) noexcept {
 
 void ack_exchange::set_phase(codec::node_phase phase) noexcept {
     others_.set_phase(phase);
-    empty_hops_ = 0;
+    is_empty_ = false;
     for (auto& [id, link] : links_) {
         update_dependence(link);
     }
     schedule_all({});
 }
 
-void ack_exchange::set_empty_hops(std::uint32_t hops) noexcept {
-    if (std::exchange(empty_hops_, hops) != hops) {
+void ack_exchange::set_empty(bool is_empty) noexcept {
+    if (std::exchange(is_empty_, is_empty) != is_empty) {
         schedule_all({});
     }
 }
@@ -316,7 +316,7 @@ void ack_exchange::write(const peer_link& to, codec::ack& message) {
     const crdt::timestamp& latest = objects_.timestamps().last();
     message.latest = {latest.wall_us, latest.logical};
     message.phase = phase();
-    message.empty_hops = empty_hops_;
+    message.is_empty = is_empty_;
     // The time and the answer refer to the whole vector, so only the last frame has them.
     for (const std::size_t room = entries_per_frame(frames_); message.has.size() > room;) {
         const auto end = message.has.begin() + static_cast<std::ptrdiff_t>(room);
@@ -324,7 +324,7 @@ void ack_exchange::write(const peer_link& to, codec::ack& message) {
                                .latest = message.latest,
                                .phase = message.phase,
                                .has_more = true,
-                               .empty_hops = empty_hops_};
+                               .is_empty = is_empty_};
         out_.send(to.id, codec::encode(piece, frames_));
         message.has.erase(message.has.begin(), end);
     }
@@ -369,13 +369,13 @@ void ack_exchange::send(net::monotonic_time now, peer_link& to) {
     }
     add_rival(to, is_periodic || message.links != 0, message);
     if (message.has.empty() && message.links == 0 && !has_time && message.rival == 0 &&
-        !to.probes.has_unsent() && to.reported_empty_hops == empty_hops_) {
+        !to.probes.has_unsent() && to.reported_empty == is_empty_) {
         return;
     }
     to.owes_time = false;
     to.reported_links_hash = links_hash_;
     to.reported_phase = phase();
-    to.reported_empty_hops = empty_hops_;
+    to.reported_empty = is_empty_;
     message.asks = to.probes.take_probe();
     message.answers = to.probes.take_unanswered();
     message.wants_times = std::exchange(to.wants_times, false);
@@ -437,7 +437,7 @@ bool ack_exchange::can_ask_for_times() const {
     const auto is_linked = [this](node_id node) {
         return others_.is_linked(node);
     };
-    return !objects_.is_time_provisional() && std::ranges::all_of(others_.other_members(), is_linked);
+    return !objects_.is_time_provisional() && std::ranges::all_of(others_.other_nodes(), is_linked);
 }
 
 bool ack_exchange::hurry_times(net::monotonic_time now, net::nanoseconds pause, bool is_for_overlap) {
@@ -496,7 +496,7 @@ bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec
         // The peer may have lost the link to an origin, and need a new source.
         schedule_on(from, net::later(now, options_.interval));
     }
-    from.empty_hops = message.empty_hops;
+    from.is_empty = message.is_empty;
     from.has_more = message.has_more;
     from.has_acked = true;
     // A stopping node reports a time only if it has been open.

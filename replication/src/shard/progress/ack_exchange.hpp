@@ -157,8 +157,8 @@ public:
     /// Sets the phase, which is reported to peers. It is `open` at first.
     void set_phase(codec::node_phase phase) noexcept;
 
-    /// Sets codec::ack::empty_hops, which is reported to peers until the next call of set_phase().
-    void set_empty_hops(std::uint32_t hops) noexcept;
+    /// Sets codec::ack::is_empty, which is reported to peers until the next call of set_phase().
+    void set_empty(bool is_empty) noexcept;
 
     /// Asks one peer to report everything that it has, and returns the number of the probe (probe_log.hpp).
     /// Precondition: the link is up.
@@ -264,7 +264,7 @@ private:
     net::monotonic_time poll_due_ = net::no_deadline;
     /// Every link already has an ack scheduled at or before this time, so schedule_all() can ignore later times.
     net::monotonic_time all_due_ = net::no_deadline;
-    std::uint32_t empty_hops_ = 0;
+    bool is_empty_ = false;
     net::monotonic_time next_time_request_{};
     net::monotonic_time next_hurried_request_{};
 };

@@ -116,12 +116,8 @@ const codec::barrier* barriers::find_row(node_id node) const noexcept {
     const codec::barrier* const row = known != others_.end() ? &known->second.row
                                       : node == self_.node   ? &own_
                                                              : nullptr;
-    // A node that has restarted may have lost the batches that it had when it answered. A node with a later list may
-    // have sent data to a newcomer that this node does not wait for.
-    return row != nullptr && !membership_.is_replaced(from_wire(row->about)) &&
-                   row->list == membership_.members().number()
-               ? row
-               : nullptr;
+    // A node that has restarted may have lost the batches that it had when it answered.
+    return row != nullptr && !membership_.is_replaced(from_wire(row->about)) ? row : nullptr;
 }
 
 const codec::barrier* barriers::find_row_if(const std::function<bool(const codec::barrier&)>& matches) const {
@@ -143,10 +139,10 @@ std::uint64_t barriers::answer_of(node_id node) const noexcept {
 }
 
 std::vector<node_id> barriers::participants() const {
-    std::vector<node_id> all = membership_.other_members();
+    std::vector<node_id> all = membership_.other_nodes();
     // A linked node can send its data here, whether it is listed or not.
     for (const auto& [id, link] : acks_.links()) {
-        if (!membership_.members().is_listed(link.peer.node)) {
+        if (!membership_.members().is_known(link.peer.node)) {
             all.push_back(link.peer.node);
         }
     }
@@ -229,8 +225,7 @@ std::uint64_t barriers::view() const {
 
 codec::barrier barriers::seal() {
     needs_seal_ = false;
-    sealed_list_ = membership_.members().number();
-    codec::barrier row{.about = to_wire(self_), .asks = asked_, .list = sealed_list_};
+    codec::barrier row{.about = to_wire(self_), .asks = asked_};
     for (const auto& [node, known] : others_) {
         if (known.row.asks > 0 && row.answers.size() < entries_per_frame(frames_)) {
             row.answers.push_back({known.row.about, known.row.asks});

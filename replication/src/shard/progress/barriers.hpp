@@ -11,9 +11,7 @@
 //
 // A request passes once two conditions hold. First, every member has joined everything that this node had at the time
 // of the request. Second, this node has joined everything that each member had when that member answered. Any node that
-// is linked to this node counts as a member. With a Raft-managed member list, an answer
-// counts only if it was given under the list that this node uses: a node with a later list may have sent data to a
-// newcomer that this node does not know.
+// is linked to this node counts as a member, and so does every known node.
 //
 // Each node sends its linked peers a row: a message with its latest request and its answers to the requests of other
 // nodes. So no request passes while a member has no link to this node. A node accepts a row only after joining all batches
@@ -80,8 +78,7 @@ public:
     /// Returns the number of the latest local request that `node` has answered in its current incarnation; 0 if none.
     [[nodiscard]] std::uint64_t answer_of(node_id node) const noexcept;
 
-    /// Returns the last accepted or published row of a node's current incarnation, if it was made under this node's
-    /// member list; otherwise null.
+    /// Returns the last accepted or published row of a node's current incarnation; null if there is none.
     [[nodiscard]] const codec::barrier* find_row(node_id node) const noexcept;
 
     /// Returns such a row of another node for which `matches` is true; null if there is none.
@@ -107,10 +104,8 @@ public:
         }
     }
 
-    /// True if there are requests or answers that seal() has not yet returned under the present member list.
-    [[nodiscard]] bool needs_seal() const noexcept {
-        return needs_seal_ || sealed_list_ != membership_.members().number();
-    }
+    /// True if there are requests or answers that seal() has not yet returned .
+    [[nodiscard]] bool needs_seal() const noexcept { return needs_seal_; }
 
     /// Returns the next row of this node. Precondition: the joined batches contain all changes of this node's objects.
     [[nodiscard]] codec::barrier seal();
@@ -154,8 +149,6 @@ private:
     std::uint64_t asked_ = 0;
     std::uint64_t awaited_ = 0;
     bool needs_seal_ = false;
-    /// The number of the member list at the last seal().
-    std::uint64_t sealed_list_ = 0;
     /// The links on which rows wait to be accepted or sent.
     std::set<link_id> busy_;
     /// `changes_` counts changes to rows and links. `changes_seen_` is the sum of that count and the number of

@@ -65,11 +65,11 @@ bool handover::is_everybody_stopping(const named_peers& named) const {
             }
             is_linked = is_linked || link.peer.node == node;
         }
-        return ended_.contains(node) || (!is_linked && !members.is_listed(node));
+        return ended_.contains(node) || (!is_linked && !members.is_known(node));
     };
-    // A Raft-managed list shows whether an address that has never answered can belong to a further member.
+    // The member list shows whether an address that has never answered can belong to a further member.
     const bool are_members_going =
-        members.number() != 0 && std::ranges::all_of(acks_.others().other_members(), is_going);
+        members.number() != 0 && std::ranges::all_of(acks_.others().other_nodes(), is_going);
     return std::ranges::all_of(met_, is_going) && std::ranges::all_of(named, [&](const named_peer& each) {
                return each.node != 0 ? is_going(each.node) : are_members_going;
            });

@@ -54,6 +54,8 @@ public:
     /// evidence in order to open (start_evidence.hpp).
     void set_has_data(bool has_data);
 
+    [[nodiscard]] bool has_data() const noexcept { return !evidence_; }
+
     // --- Events.
 
     /// Lets loading or the handover see the effects of a tick. Returns the latest time for the next call.

@@ -32,7 +32,7 @@ public:
     /// See the fields of the same names in opening_rules.hpp.
     [[nodiscard]] virtual bool is_refused() const { return false; }
 
-    [[nodiscard]] virtual bool misses_peer() const { return false; }
+    [[nodiscard]] virtual founding_stage founding() const { return founding_stage::founded; }
 
     /// Returns nothing unless the disk is damaged.
     [[nodiscard]] virtual std::optional<damaged_start> ask_witnesses() { return std::nullopt; }

@@ -95,25 +95,29 @@ void loading::observe() {
     if (!is_promise_kept() && std::exchange(may_wait_again_, false)) {
         restart_wait();
     }
-    const bool lacks_source =
-        !verdict_ && (std::holds_alternative<awaited::acceptance>(verdict_.error()) || !has_source());
-    if (block_ == block::without_source && !lacks_source) {
+    const auto lacks_source = [this] {
+        return !verdict_ && (std::holds_alternative<awaited::acceptance>(verdict_.error()) || !has_source());
+    };
+    if (block_ == block::without_source && !lacks_source() && !acks_.links().empty()) {
         // The first link has just come up, so the other peers get time to follow.
         restart_wait();
     }
     if (links_due() <= steps_.now()) {
         began_.reset();
         promised_ = {};
+        judge();
     }
     if (verdict_ || began_) {
         block_ = block::none;
-    } else if (lacks_source) {
+    } else if (lacks_source()) {
         set_block(block::without_source);
     }
 }
 
 void loading::judge() {
-    facts_ = {.is_refused = host_.is_refused(),
+    facts_ = {.founding = host_.founding(),
+              .has_waited = !began_,
+              .is_refused = host_.is_refused(),
               .is_beside_open = std::ranges::any_of(acks_.links(),
                                                     [](const auto& each) {
                                                         return each.second.has_acked &&
@@ -122,9 +126,11 @@ void loading::judge() {
               .starts_leniently = options_.starts_leniently,
               .damage = host_.ask_witnesses()};
     if (evidence_) {
-        // Damaged data shows that the cluster is not new, so no peer may conclude that all nodes are empty.
-        facts_.emptiness = evidence_->update(facts_.is_refused || facts_.damage || host_.misses_peer());
+        facts_.emptiness = evidence_->update();
     }
+    // Damaged data shows that the cluster is not new, so no peer may conclude that all nodes are empty.
+    acks_.set_empty(evidence_ && facts_.emptiness->unfinished.empty() && !facts_.damage &&
+                    !facts_.is_refused);
     const auto is_hopeless = [this] {
         const auto* const wait = verdict_ ? nullptr : std::get_if<awaited::witnesses>(&verdict_.error());
         return wait != nullptr && wait->is_hopeless;

@@ -25,8 +25,8 @@ namespace {
     if (is_refused) {
         return std::unexpected(awaited::acceptance());
     }
-    if (heard.misses_peer) {
-        return std::unexpected(awaited::named_peers());
+    if (!heard.absent.empty()) {
+        return std::unexpected(awaited::absent_nodes{heard.absent});
     }
     if (!heard.undecided.empty()) {
         return std::unexpected(awaited::loading_peers{heard.undecided});
@@ -40,6 +40,13 @@ opening_verdict may_open(const opening_facts& facts) {
     // Not even a lenient node opens, since its readiness must stop a rollout of wrong settings.
     if (facts.is_refused && !facts.is_beside_open) {
         return std::unexpected(awaited::acceptance());
+    }
+    // A node that opens unfounded rejects majorities, so each node first gives the founding its time. An empty node
+    // would then still serve nothing in place of the cluster's data, unless there is no sign of a cluster.
+    const bool may_be_unfounded =
+        facts.starts_leniently || !facts.emptiness || facts.founding == founding_stage::alone;
+    if (facts.founding != founding_stage::founded && !(facts.has_waited && may_be_unfounded)) {
+        return std::unexpected(awaited::founding());
     }
     if (facts.starts_leniently) {
         return {};

@@ -1,6 +1,6 @@
 // Decides whether a node that has caught up with its linked peers may open. The function is pure.
 //
-//   const auto verdict = may_open({.emptiness = empty_start{.misses_peer = true}});
+//   const auto verdict = may_open({.emptiness = empty_start{.absent = {2}}});
 //   if (!verdict) { ... verdict.error() ... }       // the node keeps loading
 //
 // A node with intact data of its own is its own evidence. Any other node could report existing data as missing.
@@ -9,6 +9,7 @@
 #include <phoenix/crdt/replica.hpp>
 
 #include <cstddef>
+#include <cstdint>
 #include <expected>
 #include <optional>
 #include <variant>
@@ -22,9 +23,9 @@ struct empty_start {
     bool has_source = false;
     /// The loaded peers whose data has not arrived in full.
     std::vector<node_id> unfinished = {};
-    /// True if a peer that the options name has not answered.
-    bool misses_peer = false;
-    /// The linked peers that may have data, or may wait for a node that has.
+    /// The known nodes that have no link to this one.
+    std::vector<node_id> absent = {};
+    /// The linked peers that have not said that they are empty, too.
     std::vector<node_id> undecided = {};
 };
 
@@ -38,7 +39,18 @@ struct damaged_start {
     std::size_t in_doubt = 0;
 };
 
+enum class founding_stage : std::uint8_t {
+    founded,
+    /// The node has founders other than itself, or is about to found a cluster.
+    pending,
+    /// The node knows of no other, and nothing says that it is meant to be alone.
+    alone,
+};
+
 struct opening_facts {
+    founding_stage founding = founding_stage::founded;
+    /// True if the wait for missing links has reached its time limit.
+    bool has_waited = false;
     /// True if a peer refuses this node, or has data that conflicts with this node's.
     bool is_refused = false;
     /// True if a linked peer is open.
@@ -70,9 +82,15 @@ struct sources {
     bool operator==(const sources&) const = default;
 };
 
-/// An answer from the peers that the options name.
-struct named_peers {
-    bool operator==(const named_peers&) const = default;
+/// The founding of its cluster.
+struct founding {
+    bool operator==(const founding&) const = default;
+};
+
+/// A link to one of these nodes, which may have the cluster's data.
+struct absent_nodes {
+    std::vector<node_id> nodes;
+    bool operator==(const absent_nodes&) const = default;
 };
 
 /// The end of these peers' own wait.
@@ -84,7 +102,7 @@ struct loading_peers {
 } // namespace awaited
 
 using opening_obstacle = std::variant<awaited::acceptance, awaited::witnesses, awaited::sources,
-                                      awaited::named_peers, awaited::loading_peers>;
+                                      awaited::founding, awaited::absent_nodes, awaited::loading_peers>;
 using opening_verdict = std::expected<void, opening_obstacle>;
 
 [[nodiscard]] opening_verdict may_open(const opening_facts& facts);

@@ -51,8 +51,8 @@ struct peer_link {
     codec::node_phase phase = codec::node_phase::loading;
     /// True if the peer is open, or was open before it began to stop.
     bool has_loaded = false;
-    /// See codec::ack::empty_hops.
-    std::uint32_t empty_hops = 0;
+    /// See codec::ack::is_empty.
+    bool is_empty = false;
     /// False if the last ack has completed the peer's vector.
     bool has_more = true;
     /// The last codec::ack::links; 0 before the first.
@@ -92,7 +92,7 @@ struct peer_link {
     std::uint64_t reported_links_hash = 0;
     std::uint64_t reported_rival = 0;
     std::optional<codec::node_phase> reported_phase;
-    std::uint32_t reported_empty_hops = 0;
+    bool reported_empty = false;
 
     probe_log probes;
     /// The number of the last probe that ack_exchange::ask_all() asked on this link.

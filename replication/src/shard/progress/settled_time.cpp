@@ -7,7 +7,7 @@ namespace phoenix::replication {
 
 std::uint64_t settled_time::here() const noexcept {
     // A node does not know all other nodes until it has finished loading.
-    return others_.has_opened() && unknown_members_ == 0 && !objects_.is_time_provisional()
+    return others_.has_opened() && !objects_.is_time_provisional()
                ? std::min(objects_.wall_time(), others_.earliest_time(&known_peer::joined_us))
                : 0;
 }
@@ -23,8 +23,10 @@ std::uint64_t settled_time::overlap() const {
     const member_list& members = others_.members();
     const std::uint64_t now = objects_.wall_time();
     std::vector<node_id> nodes = others_.other_members();
-    nodes.push_back(members.self());
-    std::vector<std::uint64_t> times(unknown_members_);
+    if (members.is_member(members.self())) {
+        nodes.push_back(members.self());
+    }
+    std::vector<std::uint64_t> times;
     for (const node_id node : nodes) {
         const auto row = members.rows().find(node);
         // Only the counted copies of a placed shard confirm writes (keyspace/shard_quorum.hpp).

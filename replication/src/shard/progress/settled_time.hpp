@@ -26,11 +26,6 @@ public:
     settled_time(const object_store& objects, const shard_membership& others) noexcept
         : objects_(objects), others_(others) {}
 
-    /// Sets the number of further members that may exist. Unless it is 0, no time counts as settled.
-    void set_unknown_members(std::size_t count) noexcept { unknown_members_ = count; }
-
-    [[nodiscard]] bool has_unknown_members() const noexcept { return unknown_members_ > 0; }
-
     /// Returns a time such that this node has joined everything that any member had then.
     [[nodiscard]] std::uint64_t here() const noexcept;
 
@@ -44,7 +39,6 @@ public:
 private:
     const object_store& objects_;
     const shard_membership& others_;
-    std::size_t unknown_members_ = 0;
 };
 
 } // namespace phoenix::replication

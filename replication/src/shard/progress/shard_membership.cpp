@@ -1,6 +1,7 @@
 #include "shard/progress/shard_membership.hpp"
 
 #include <algorithm>
+#include <functional>
 #include <iterator>
 #include <limits>
 #include <ranges>
@@ -13,15 +14,14 @@ void shard_membership::set_phase(codec::node_phase phase) noexcept {
 }
 
 bool shard_membership::knows_members() const {
-    return !members_.configured().empty() ||
-           (has_opened_ && (members_.rows().size() > 1 || !peers_.all().empty() || !expects_peers_()));
+    return members_.is_cluster() ? members_.number() != 0 : has_opened_;
 }
 
-std::vector<node_id> shard_membership::other_members() const {
-    std::vector<node_id> all = members_.configured();
+std::vector<node_id> shard_membership::other_nodes() const {
+    std::vector<node_id> all;
     std::ranges::copy(std::views::keys(members_.rows()), std::back_inserter(all));
     std::ranges::copy(std::views::keys(peers_.all()), std::back_inserter(all));
-    std::erase_if(all, [&](node_id node) { return node == members_.self() || !members_.is_listed(node); });
+    std::erase_if(all, [&](node_id node) { return node == members_.self() || !members_.is_known(node); });
     std::ranges::sort(all);
     all.erase(std::ranges::unique(all).begin(), all.end());
     return all;
@@ -72,7 +72,7 @@ bool shard_membership::has_applied_all(node_id node, std::uint64_t awaited) cons
 template <class Value>
 std::uint64_t shard_membership::lowest_of(Value value) const noexcept {
     const auto is_counted = [&](node_id node) {
-        return node != members_.self() && members_.is_listed(node);
+        return node != members_.self() && members_.is_known(node);
     };
     const auto has_silent = [&](const auto& ascending) {
         auto next = peers_.all().begin();
@@ -82,7 +82,7 @@ std::uint64_t shard_membership::lowest_of(Value value) const noexcept {
             return (next == peers_.all().end() || next->first != node) && is_counted(node);
         });
     };
-    if (has_silent(members_.configured()) || has_silent(std::views::keys(members_.rows()))) {
+    if (has_silent(std::views::keys(members_.rows()))) {
         return 0;
     }
     std::uint64_t lowest = std::numeric_limits<std::uint64_t>::max();

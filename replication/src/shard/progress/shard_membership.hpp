@@ -1,12 +1,12 @@
 // The members of a shard, the progress that they have reported, and the phase of the local copy.
 //
 //   shard_membership others(objects, joined, members);
-//   for (const node_id node : others.other_members()) {
+//   for (const node_id node : others.other_nodes()) {
 //       if (const known_peer* const peer = others.find_latest(node)) { ... }
 //   }
 //
-// A member may be configured, have a row in the member list, or have been linked. Rows travel through any chain of nodes,
-// but a node reports its progress only on its own links. A member without a link therefore counts as absent.
+// A known node has a row in the member list, or has been linked. Rows travel through any chain of nodes,
+// but a node reports its progress only on its own links. A node without a link therefore counts as absent.
 // The ack_exchange keeps this object up to date. Not thread-safe.
 #pragma once
 
@@ -20,7 +20,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <utility>
 #include <vector>
 
@@ -34,9 +33,6 @@ public:
 
     /// Only for ack_exchange::set_phase(), which also tells the peers.
     void set_phase(codec::node_phase phase) noexcept;
-
-    /// `expects_peers` must return true if this node may be dialling another node. knows_members() needs this.
-    void set_expects_peers(std::function<bool()> expects_peers) { expects_peers_ = std::move(expects_peers); }
 
     // --- membership
     [[nodiscard]] const batch_vector& joined() const noexcept override { return joined_.entries(); }
@@ -52,7 +48,7 @@ public:
     [[nodiscard]] member_list& members() noexcept { return members_; }
 
     [[nodiscard]] bool knows_members() const override;
-    [[nodiscard]] std::vector<node_id> other_members() const override;
+    [[nodiscard]] std::vector<node_id> other_nodes() const override;
     [[nodiscard]] std::uint64_t incarnation_of(node_id node) const noexcept override;
     [[nodiscard]] bool has_joined(node_id node, const batch_vector& batches) const noexcept override;
 
@@ -83,7 +79,7 @@ public:
     /// Returns the number up to which all other members have joined the batches of `origin`; 0 while one is absent.
     [[nodiscard]] std::uint64_t held_by_members(const crdt::replica_id& origin) const noexcept;
 
-    /// Returns the minimum of the field `time` over other_members(), or `2^64 - 1` if there are none. Returns 0 if
+    /// Returns the minimum of the field `time` over other_nodes(), or `2^64 - 1` if there are none. Returns 0 if
     /// find_latest() fails for one of them, since that member may have changes that no other node knows of.
     [[nodiscard]] std::uint64_t earliest_time(std::uint64_t known_peer::* time) const noexcept;
 
@@ -100,9 +96,6 @@ private:
     codec::node_phase phase_ = codec::node_phase::open;
     /// True in the phase `open`, and false in the phase `loading`.
     bool has_opened_ = true;
-    std::function<bool()> expects_peers_ = [] {
-        return false;
-    };
 };
 
 } // namespace phoenix::replication

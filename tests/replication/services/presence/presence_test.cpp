@@ -340,12 +340,13 @@ BOOST_FIXTURE_TEST_CASE(an_entry_of_another_type_is_an_error, trio) {
 
 BOOST_FIXTURE_TEST_CASE(a_cluster_without_entries_sends_nothing_and_keeps_its_timeouts, trio) {
     const lobby_log events(two);
+    const double sessions = scrape(*two).value("phoenix_link_sessions_total", {{"peer", "1"}});
     world.pause(one.machine(), 3500ms);
     world.run_for(10s);
     const scrape found(*two);
     BOOST_TEST(
         found.value("phoenix_protocol_frames_total", {{"direction", "out"}, {"protocol", "presence"}}) == 0);
-    BOOST_TEST(found.value("phoenix_link_sessions_total", {{"peer", "1"}}) == 1);
+    BOOST_TEST(found.value("phoenix_link_sessions_total", {{"peer", "1"}}) == sessions);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_silent_link_is_replaced_after_two_seconds_so_a_short_cut_hides_nothing, trio) {
@@ -384,10 +385,11 @@ BOOST_AUTO_TEST_CASE(nodes_whose_frames_are_too_small_for_presence_stay_linked) 
         each.options.tuning.store.key_bytes_max = each.options.tuning.delta.frames.key_bytes_max = 64;
     }
     small.settle();
+    const double sessions = scrape(*small[2]).value("phoenix_link_sessions_total");
     BOOST_TEST(join_error(lobby(small[1]), "Bob").starts_with("presence: expected limits::frame_bytes_max"));
     small.world.run_for(20s);
     BOOST_TEST(lobby(small[2]).size() == 0U);
-    BOOST_TEST(scrape(*small[2]).value("phoenix_link_sessions_total") == 1);
+    BOOST_TEST(scrape(*small[2]).value("phoenix_link_sessions_total") == sessions);
 }
 
 BOOST_AUTO_TEST_CASE(a_page_that_does_not_continue_the_copy_is_refused) {

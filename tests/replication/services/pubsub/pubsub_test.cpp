@@ -6,7 +6,7 @@
 #include "../../shared_types.hpp"
 #include "../../telemetry/scrape.hpp"
 #include "base/builtin_protocol.hpp"
-#include "cluster/member_source.hpp"
+#include "cluster/member_host.hpp"
 
 #include <boost/test/unit_test.hpp>
 

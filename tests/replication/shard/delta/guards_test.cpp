@@ -62,7 +62,10 @@ struct open_transfer {
     }
 
     std::error_code end(std::uint64_t messages, std::uint64_t objects) {
-        return bench.refusal(0, 1, codec::encode(codec::transfer_end{id, messages, objects, 0}));
+        const std::error_code refused =
+            bench.refusal(0, 1, codec::encode(codec::transfer_end{id, messages, objects, 0}));
+        bench.tick(1);
+        return refused;
     }
 
     lab bench;
@@ -716,7 +719,7 @@ BOOST_AUTO_TEST_CASE(repeated_failures_of_a_batch_do_not_delay_publishing_its_ob
 BOOST_AUTO_TEST_CASE(a_node_sends_at_most_the_window_of_its_peer_at_once) {
     delta_options options;
     object_store objects(lab_types(), {1, 1});
-    member_list members(objects.self().node, {});
+    member_list members(objects.self().node);
     replicator machine(objects, members, options);
     const net::monotonic_time now{1s};
     machine.link_up(now, link_id{1}, {{2, 1}, 2000});

@@ -31,7 +31,7 @@ lab::node lab::make(std::size_t index) {
     made.objects =
         std::make_unique<object_store>(types_, crdt::replica_id{node_id(index + 1), ++incarnations_},
                                        store_options{options_.frames.key_bytes_max, {}});
-    made.members = std::make_unique<member_list>(made.objects->self().node, std::vector<node_id>());
+    made.members = std::make_unique<member_list>(made.objects->self().node);
     made.machine = std::make_unique<driven_replicator>(*made.objects, *made.members, options_);
     return made;
 }

@@ -73,7 +73,7 @@ struct part_lab : rejoin_host {
     joined_batches joined{options.buffer_bytes_max, options.buffer_batches_max};
     protocol_output out;
     delta_counters counters;
-    member_list members{objects.self().node, {}};
+    member_list members{objects.self().node};
     shard_membership others{objects, joined.vector, members};
     settled_time times{objects, others};
     change_history history;

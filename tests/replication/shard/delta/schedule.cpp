@@ -95,8 +95,7 @@ struct member {
           driven(std::make_unique<driven_replicator>(*objects, *members, options)) {}
 
     std::unique_ptr<object_store> objects;
-    std::unique_ptr<member_list> members =
-        std::make_unique<member_list>(objects->self().node, std::vector<node_id>());
+    std::unique_ptr<member_list> members = std::make_unique<member_list>(objects->self().node);
     std::unique_ptr<driven_replicator> driven;
     replicator* machine = &**driven;
     /// True if something happened since the last tick.

@@ -67,8 +67,10 @@ struct transfer_lab {
             tasks.spawn(incoming.run());
             tasks.run_for();
         }
-        incoming.serve(now);
-        tasks.run_for();
+        do {
+            incoming.serve(now);
+            tasks.run_for();
+        } while (std::exchange(is_tick_requested, false));
         return incoming.serve(now);
     }
 
@@ -79,7 +81,8 @@ struct transfer_lab {
     batch_sender sender{source.context, to, 1'000'000};
     transfer_progress interrupted;
     outgoing_transfer outgoing{source.context, sender, to, interrupted};
-    incoming_transfer incoming{target.context, target.rejoin, [] {}};
+    incoming_transfer incoming{target.context, target.rejoin, [this] { is_tick_requested = true; }};
+    bool is_tick_requested = false;
     task_runner tasks;
     bool is_spawned = false;
 };

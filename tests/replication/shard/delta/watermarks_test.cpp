@@ -65,6 +65,7 @@ struct forgetful_lab : lab {
         for (int left = 5000; left > 0 && !holds(); --left) {
             pass(100us);
             let_through(from, to, 1);
+            tick(to);
         }
         BOOST_TEST_REQUIRE(holds());
     }

@@ -245,19 +245,17 @@ BOOST_AUTO_TEST_CASE(lone_start_deletes_renewed_keys) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(expiry_waits_for_a_named_peer_that_may_have_joined_during_the_downtime) {
+BOOST_AUTO_TEST_CASE(expiry_waits_for_a_member_that_may_have_renewed_during_the_downtime) {
     cluster here(2, [](node_options& options) {
-        options.peers.push_back("10.0.0.3:7000");
-        options.life.starts_leniently = true;
         if (options.id == 1) {
             with_disk(options);
         }
     });
+    here.add_peer(with_disk);
     here.world.run_for(12s);
     store(here[1], "session", 10, 30s);
     here.world.run_for(2s);
     here.world.kill(here.machine(1));
-    here.add_peer(with_disk);
     here.world.run_for(12s);
     BOOST_TEST(here[3]->open<page>("session").expire_after(1h));
     here.world.run_for(20s);
@@ -271,21 +269,6 @@ BOOST_AUTO_TEST_CASE(expiry_waits_for_a_named_peer_that_may_have_joined_during_t
     here.world.run_for(20s);
     BOOST_TEST(here[1]->open<page>("session")->size() == 1U);
     BOOST_TEST(here[1]->admin().stable_time() > 0U);
-}
-
-BOOST_AUTO_TEST_CASE(an_address_that_never_answers_delays_expiry_only_within_the_bound) {
-    cluster here(2, [](node_options& options) {
-        options.peers.push_back("10.0.0.3:7000");
-        options.life.starts_leniently = true;
-        with_disk(options);
-    });
-    here.world.run_for(15s);
-    here.world.kill(here.machine(1));
-    here.world.start(here.machine(1));
-    here.world.run_for(15s);
-    here.exceed_bound(2);
-    BOOST_TEST(here[1].has_said("no longer waits for 1 of the dialled peers"));
-    BOOST_TEST(here[2]->status().objects == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_majority_that_is_out_of_memory_goes_on_although_its_clocks_disagree) {

@@ -119,11 +119,11 @@ BOOST_AUTO_TEST_CASE(an_old_directory_keeps_its_data_and_stays_out_until_its_rol
     BOOST_TEST(std::ranges::count(here.await(3, net::list_directory("/")), "rollback-accepted") == 0);
 }
 
-BOOST_AUTO_TEST_CASE(a_link_that_is_refused_for_a_closing_does_not_end_as_too_slow) {
+BOOST_AUTO_TEST_CASE(an_emptied_node_runs_no_closing_while_it_is_alone) {
     closing_trio here("/");
     here.hits(3).update([](auto counter) { counter.increment(); });
     here.world.run_for(2s);
-    // Node 3 loses its data, and runs a closing of its own.
+    // Node 3 loses its data, and runs alone twice.
     here.world.isolate(here.machine(3));
     const auto peers = std::exchange(here[3].options.peers, {});
     here[3].options.directory = "/later";
@@ -137,9 +137,8 @@ BOOST_AUTO_TEST_CASE(a_link_that_is_refused_for_a_closing_does_not_end_as_too_sl
     here.restart_at_once(here[3]);
     here.world.rejoin(here.machine(3));
     here.world.run_for(10s);
-    BOOST_TEST_REQUIRE(here[1].has_event("closing_refusal"));
-    BOOST_TEST(here[1].has_said("outdated data: node 3 belongs to nodes that lost their data"));
-    BOOST_TEST(!here[1].has_said("too slow: node 3"));
+    BOOST_TEST(!here[1].has_event("closing_refusal"));
+    BOOST_TEST((here.hits(1)->value() == 3 && here.hits(3)->value() == 3));
 }
 
 BOOST_AUTO_TEST_CASE(a_voter_with_an_old_directory_does_not_vote) {

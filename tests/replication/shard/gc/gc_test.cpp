@@ -362,7 +362,7 @@ BOOST_AUTO_TEST_CASE(missing_batches_pin_only_their_objects_and_only_until_the_a
     BOOST_TEST(here[2]->open<names>("basket").remove());
     here.world.run_for(5s);
     BOOST_TEST(here[3]->status().gc.removed_objects == 2U);
-    BOOST_TEST(here.forget(here[2], 1, departure::with_loss).is_ok());
+    BOOST_TEST(here.forget(here[2], 1, departure::with_loss, removal_mode::forced).is_ok());
     here.world.run_for(40s);
     BOOST_TEST(here[3]->status().gc.removed_objects == 0U);
     BOOST_TEST(here[3]->status().gc.blocked_by == 0U);

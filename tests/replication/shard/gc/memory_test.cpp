@@ -251,7 +251,8 @@ BOOST_FIXTURE_TEST_CASE(a_minority_has_its_whole_limit_for_objects_and_delivers_
     world.run_for(2s);
     BOOST_TEST(count(3, "one:", 0, of_majority) == of_majority);
     BOOST_TEST(count(1, "three:", 0, of_minority) == of_minority);
-    BOOST_TEST(at(3)->status().memory.auxiliary.total() == 0U);
+    const auto auxiliary = at(3)->status().memory.auxiliary;
+    BOOST_TEST(auxiliary.total() == auxiliary.raft_logs);
 }
 
 BOOST_FIXTURE_TEST_CASE(full_nodes_refuse_writes_and_drop_nothing_even_from_a_cache, limited_mesh) {

@@ -133,6 +133,7 @@ BOOST_AUTO_TEST_CASE(a_collection_that_throws_is_logged_and_repeated) {
     test_cluster cluster;
     test_node& one = cluster.add();
     one.types.add<fragile_maximum>("fragile");
+    one.options.bootstrap_expect = 1;
     one.options.tuning.gc.search_interval = 1s;
     cluster.settle();
     one->open<fragile_maximum>("vase").update(

@@ -466,10 +466,10 @@ BOOST_AUTO_TEST_CASE(rights_and_shares_of_fields_survive_restarts_and_moves_of_t
         lab.restart(lab.at(id), net::sim::ending::lost_power);
     }
     lab.world.run_for(30s);
-    lab.apply(others[0], lab[others[0]].everywhere.update(sell));
-    // Until it is forgotten, the dropped node may have writes that the other replica lacks.
+
     BOOST_TEST(lab.forget(lab.at(others[0]), user, departure::for_good).is_ok());
     lab.world.run_for(30s);
+    lab.apply(others[0], lab[others[0]].everywhere.update(sell));
     lab.apply(others[0], lab[others[0]].placed.update(sell));
 }
 

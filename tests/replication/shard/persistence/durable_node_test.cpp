@@ -396,6 +396,7 @@ BOOST_AUTO_TEST_CASE(a_node_with_damaged_data_opens_only_if_a_peer_can_replace_t
 BOOST_AUTO_TEST_CASE(a_node_warns_once_about_the_directory_of_another_id) {
     test_cluster here;
     test_node& one = here.add(durable(1));
+    one.options.life.starts_leniently = true; // the former id remains a known node
     here.await([&] { return is_open(one); }, 10s);
     const auto warns_as = [&](node_id id) {
         count(one);

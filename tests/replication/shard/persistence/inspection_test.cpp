@@ -95,7 +95,7 @@ snapshot_head write_store(const std::string& directory, object_store& objects, c
     const snapshot_gate gate = []() -> net::task<batch_vector> {
         co_return batch_vector();
     };
-    member_list members(1, {});
+    member_list members(1);
     replicator delta(objects, members);
     net::loop loop;
     return loop.run(

@@ -77,6 +77,7 @@ public:
     void unlink(std::size_t a, std::size_t b) {
         if (links_.erase({std::min(a, b), std::max(a, b)}) > 0) {
             for (const std::size_t node : {a, b}) {
+                static_cast<void>(lives_[node]->founding());
                 for (const auto& [id, link] : lab_.machine(node).acks().links()) {
                     if (link.peer.node == lab_.replica(node == a ? b : a).node) {
                         life(node).link_down(id);
@@ -138,8 +139,13 @@ private:
             return named;
         }
 
-        [[nodiscard]] bool misses_peer() const override {
-            return !std::ranges::all_of(expected_peers(), &named_peer::is_linked);
+        /// The lab has no lists. A node gets its cluster from a loaded peer, or founds one with all of its peers.
+        [[nodiscard]] founding_stage founding() const override {
+            const auto& links = owner.lab_.machine(node).acks().links();
+            is_founded = is_founded || life.has_data() ||
+                         std::ranges::all_of(expected_peers(), &named_peer::is_linked) ||
+                         std::ranges::any_of(links, [](const auto& each) { return each.second.has_loaded; });
+            return is_founded ? founding_stage::founded : founding_stage::pending;
         }
 
         /// The lab ticks after each step.
@@ -147,6 +153,7 @@ private:
 
         life_lab& owner;
         std::size_t node;
+        mutable bool is_founded = false;
         task_runner tasks;
         life_cycle life{tasks.loop(), owner.lab_.machine(node).acks(), *this, {}};
     };

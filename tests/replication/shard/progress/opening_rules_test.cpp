@@ -38,19 +38,35 @@ BOOST_AUTO_TEST_CASE(a_node_with_data_opens_unless_it_is_refused) {
     });
 }
 
+BOOST_AUTO_TEST_CASE(an_unfounded_node_opens_only_after_its_wait_and_if_it_hides_no_cluster) {
+    using enum founding_stage;
+    check_all({
+        {"alone, and early", {.founding = alone, .emptiness = empty_start()}, awaited::founding()},
+        {"alone", {.founding = alone, .has_waited = true, .emptiness = empty_start()}},
+        {"others are expected",
+         {.founding = pending, .has_waited = true, .emptiness = empty_start{.has_source = true}},
+         awaited::founding()},
+        {"lenient, and early",
+         {.founding = pending, .starts_leniently = true, .emptiness = empty_start()},
+         awaited::founding()},
+        {"lenient",
+         {.founding = pending, .has_waited = true, .starts_leniently = true, .emptiness = empty_start()}},
+        {"with the data of a former cluster", {.founding = pending, .has_waited = true}},
+    });
+}
+
 BOOST_AUTO_TEST_CASE(an_empty_node_needs_a_source_or_the_word_of_all_nodes) {
     check_all({
         {"all are empty", {.emptiness = empty_start()}},
         {"one source is enough",
-         {.emptiness =
-              empty_start{.has_source = true, .unfinished = {2}, .misses_peer = true, .undecided = {3}}}},
+         {.emptiness = empty_start{.has_source = true, .unfinished = {2}, .absent = {4}, .undecided = {3}}}},
         {"a source has more", {.emptiness = empty_start{.unfinished = {2}}}, awaited::sources{{2}}},
-        {"a peer is silent", {.emptiness = empty_start{.misses_peer = true}}, awaited::named_peers()},
+        {"a peer is silent", {.emptiness = empty_start{.absent = {4}}}, awaited::absent_nodes{{4}}},
         {"a peer is loading", {.emptiness = empty_start{.undecided = {3}}}, awaited::loading_peers{{3}}},
         {"the node with the data may be the one that refuses",
          {.is_refused = true, .is_beside_open = true, .emptiness = empty_start()},
          awaited::acceptance()},
-        {"lenient", {.starts_leniently = true, .emptiness = empty_start{.misses_peer = true}}},
+        {"lenient", {.starts_leniently = true, .emptiness = empty_start{.absent = {4}}}},
     });
 }
 

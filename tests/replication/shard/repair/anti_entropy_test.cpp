@@ -178,7 +178,7 @@ BOOST_AUTO_TEST_CASE(equal_nodes_find_out_that_they_are_equal) {
 
 BOOST_AUTO_TEST_CASE(a_node_without_peers_does_not_wait_busily_for_one) {
     object_store objects(lab_types(), {1, 1});
-    member_list members(objects.self().node, {});
+    member_list members(objects.self().node);
     replicator machine(objects, members);
     driven_repair node(objects, machine);
     node.repair.repair_now();

@@ -3,8 +3,6 @@
 //   raft_member_list first{.cluster_id = id, .group = group, .number = 1};
 //   first.rows.push_back({.node = 7, .revision = 1, .address = "10.0.0.7:7001", .can_vote = true});
 //   const frame sent = encode(first, bounds);
-//
-// Send these messages only to peers that support codec::feature::raft_member_list.
 #pragma once
 
 #include <phoenix/codec/detail/generated/list.hpp>

@@ -36,8 +36,8 @@ inline constexpr std::uint64_t client_node = admin_node - 1;
 /// Bits of welcome::features: the parts of the protocol that depend on the sender's configuration.
 namespace feature {
 
-/// The messages in list_messages.hpp. Only nodes that use a Raft-managed member list announce this bit.
-inline constexpr std::uint64_t raft_member_list = 1024;
+/// The messages in list_messages.hpp. A node refuses other nodes without this bit.
+inline constexpr std::uint64_t member_list = 2048;
 /// The sender has a Raft service, which answers each `raft_survey` once it has started.
 inline constexpr std::uint64_t raft_survey = 1048576;
 /// The sender reads its link all the time, and accepts frames of kind `fragment`. So bulk data to it may be throttled.

@@ -25,15 +25,15 @@ enum class close_reason : std::uint16_t {
     leaving = 0,        ///< the node shuts down
     protocol_violation, ///< the peer sent an invalid frame, or exceeds a limit
     wire_version,       ///< the two sides have no version of the protocol in common
-    other_cluster,      ///< the clusters have different names, or were bootstrapped separately
+    other_cluster,      ///< the clusters have different names
     wrong_proof,        ///< the secrets differ, or a proof was replayed
     own_node,           ///< both sides have the same node id
     fenced = 7,         ///< the peer has just started, but a later process with its node id is known
     replaced = 9,       ///< another connection to the same peer is used instead
     too_slow,           ///< the peer missed a deadline, or left too many frames unread
     cut,                ///< an operator has cut the link to this peer
-    not_member,         ///< a Raft-managed member list does not contain one of the two nodes
-    unprotected, ///< one side requires TLS, a secret or authenticated frames, and the other side does not use that
+    unprotected =
+        13, ///< one side requires TLS, a secret or authenticated frames, and the other side does not use that
     tls_failed,             ///< the TLS handshake has failed, or a certificate is no longer accepted
     wrong_certificate,      ///< a certificate is not for the cluster and the node id that its holder claims
     altered,                ///< bytes were changed, dropped, repeated or reordered on their way
@@ -44,6 +44,7 @@ enum class close_reason : std::uint16_t {
     unequal_limits,         ///< the two members have different codec::limits
     other_backup,           ///< one side is restoring a backup from which the other does not stem
     outdated,               ///< the sender has data from before a closing that the members have completed
+    founded_apart,          ///< the two nodes belong to different clusters of the same name
 };
 
 /// Returns a short text; "unknown reason" for values that later releases have added.

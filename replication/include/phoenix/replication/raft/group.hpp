@@ -67,7 +67,7 @@ void remove_node(std::vector<member>& from, node_id node);
 /// majority of the new ones. Source: D. Ongaro, "Consensus: Bridging Theory and Practice", 2014, section 4.3.
 struct configuration {
     static constexpr std::size_t voters_max = 32;
-    /// Only its members can use a group, so it has room for all nodes of a Raft-managed member list.
+    /// Only its members can use a group, so it has room for all nodes of the member list.
     static constexpr std::size_t learners_max = 256;
 
     /// A random id chosen when the group is bootstrapped or recovered. It distinguishes groups that have the same name.

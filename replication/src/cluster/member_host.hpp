@@ -1,12 +1,8 @@
-// The interface between a node and the protocol that supplies its member list.
+// The operations of a node that its member list and its Raft groups need.
 //
-//   class list_exchange final : public protocol, public member_source { ... };
-//   node.internals.host.set_source(*this);                    // in list_exchange::attach()
+//   member_host& host = node.internals.host;                  // in service::attach()
 //
-// That protocol is called the source. A node with a source holds back each new link: only protocols that serve
-// non-members (builtin_protocol::serves_non_members) get the link until the source opens it. Links to peers without
-// codec::feature::raft_member_list are open from the start; the source can refuse them in link_up(). All functions are
-// called on the loop's thread.
+// All functions are called on the loop's thread.
 #pragma once
 
 #include <phoenix/codec/detail/list_messages.hpp>
@@ -26,38 +22,38 @@ namespace phoenix::replication {
 
 class format_catalog;
 class holder_record;
-class member_source;
 
-/// The operations on a node's links and members. Only the source may use those that change the members or the writes.
+/// Only the member_service may use the functions that change the members or the writes.
 class member_host {
 public:
     virtual ~member_host() = default;
 
-    /// Makes `source` supply the member list. Call at most once, in service::attach().
-    virtual void set_source(member_source& source) = 0;
-
     /// Adds a codec::feature to the node's handshakes. Call in service::attach().
     virtual void announce_feature(std::uint64_t feature) noexcept = 0;
 
-    /// Replaces the members. A list with the number 0 leaves them as they are. The node is in the phase `loading` until
-    /// the first call, and whenever its list does not contain it. It makes no handshake before the first call.
+    /// Replaces the members. The first call has the list from the disk, whose number is 0 if there is none. The node makes
+    /// no handshake before that call.
     virtual void adopt(const codec::raft_member_list& list) = 0;
-
-    /// Passes a link that was held back to all protocols. If one of them throws, the link must be closed.
-    virtual void open_link(link_id link) = 0;
-
-    /// Closes a link. Calls protocol::link_down() of all protocols before it returns.
-    virtual void close_link(link_id link, const std::string& why) = 0;
 
     /// See node_options::address. Returns nothing if the node has only a wildcard, and has had no link yet.
     [[nodiscard]] virtual std::optional<std::string> address() const = 0;
 
-    /// Like node_admin::dial() and node_admin::stop_dialling().
-    virtual bool dial(const std::string& address) = 0;
-    virtual bool stop_dialling(std::string_view address) = 0;
+    /// Sets codec::list_status::dialled_address and `dialled_name` for a linked node.
+    virtual void describe_dialling(node_id peer, codec::list_status& into) const = 0;
 
-    /// See member_list::add_founding().
-    virtual void add_founding(std::uint64_t group, std::uint64_t cluster_id) = 0;
+    /// See mesh::add_own_name().
+    virtual void add_own_name(const std::string& name) = 0;
+
+    /// Lets this node found a cluster even if it is alone, as node_admin::bootstrap() does.
+    virtual void allow_lone_founding() = 0;
+
+    /// Makes sure that a majority of the present members has every write that a majority has confirmed so far. The
+    /// members in `with_disks`, which is ascending, count only with their disks.
+    [[nodiscard]] virtual net::task<result<>> spread_writes(std::vector<node_id> with_disks,
+                                                            net::monotonic_time deadline) = 0;
+
+    /// Removes and bans a known node that is no member, or any node of a cluster that is not founded.
+    [[nodiscard]] virtual net::task<result<>> forget(departure_plan plan, net::nanoseconds timeout) = 0;
 
     /// Returns a text that names the dialled addresses without a link; empty if there are none.
     [[nodiscard]] virtual std::string missing_peers() const = 0;
@@ -96,17 +92,6 @@ public:
     /// True if the process `peer` is linked, and would have all of these batches after a crash.
     [[nodiscard]] virtual bool is_durable_at(const crdt::replica_id& peer,
                                              const batch_vector& batches) const noexcept = 0;
-};
-
-class member_source {
-public:
-    virtual ~member_source() = default;
-
-    /// True if this node is leaving, and enough members have its data.
-    [[nodiscard]] virtual bool has_handed_over() const noexcept = 0;
-
-    /// See codec::hello::list_id. Never changes once it is not 0.
-    [[nodiscard]] virtual std::uint64_t list_id() const noexcept = 0;
 };
 
 } // namespace phoenix::replication
