@@ -262,8 +262,7 @@ void causal_context::write(byte_writer& out) const {
 }
 
 void causal_context::entry::write(byte_writer& out) const {
-    out.write_varint(replica.node);
-    out.write_varint(replica.incarnation);
+    write_value(out, replica);
     out.write_varint(known.interval_count());
     std::uint64_t before = 0;
     for (const interval& part : known) {

@@ -45,8 +45,7 @@ bool dot_vector::leq(const dot_vector& other) const noexcept {
 void dot_vector::write(byte_writer& out) const {
     out.write_varint(entries_.size());
     for (const auto& [replica, counter] : entries_) {
-        out.write_varint(replica.node);
-        out.write_varint(replica.incarnation);
+        write_value(out, replica);
         out.write_varint(counter);
     }
 }

@@ -8,8 +8,7 @@ void sequence_position::write(byte_writer& out) const {
     write_value(out, stays_with);
     out.write_varint(element.counter);
     if (element.counter > 0) {
-        out.write_varint(element.replica.node);
-        out.write_varint(element.replica.incarnation);
+        write_value(out, element.replica);
     }
 }
 

@@ -31,11 +31,12 @@ def stored_keys(client):
 
 
 def read_now(client):
-    """Like `read_all`, but returns None if a key changed its type during the read."""
+    """Like `read_all`, but returns None if a key changed its type during the read, or if the peer is loading."""
     try:
         return read_all(client)
     except ReplyError as error:
-        if not str(error).startswith("WRONGTYPE"):
+        # A peer that has started leniently loads again once it meets its cluster.
+        if not str(error).startswith(("WRONGTYPE", "LOADING")):
             raise
         return None
 
@@ -73,5 +74,5 @@ def until_equal(clients, seconds, since=None):
         if contents[0] is not None and all(one == contents[0] for one in contents):
             return took, contents[0]
         if took > seconds:
-            found = "keys that changed their type" if None in contents else difference(contents)
+            found = "a loading peer, or keys that changed their type" if None in contents else difference(contents)
             raise Failed(f"expected all peers to have the same content within {seconds:g} s: {found}")

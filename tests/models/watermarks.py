@@ -70,6 +70,7 @@ Nodes that have missed a closing. A node is *new* to a closing if its incarnatio
 - no_prefix: Until it has the horizon, it takes no batches of such origins. It needs a transfer.
 - void: A node loses its promise when it meets a peer that lacks it, unless that peer is new, or may still give it.
 - spoiled: A peer may still give it only while its rows equal the view. Otherwise, it may have met an old disk.
+- all_deny: If the closer has ended, a node gives its promise up only once no holder has heard of a completion.
 
 Moves. A new copy is recorded as a holder before it stores anything, and has a new incarnation.
 - hand_over: A copy that leaves first publishes like one that answers. Another holder must then have its batches.
@@ -690,6 +691,14 @@ class World:
                             if not closing.is_before(origin) and not closing.has_in_view(origin)}
             self.answer(p, p)
 
+    def abandon(self, p):
+        """Gives up a promise whose closer has ended."""
+        if not (promise := p.promise) or p.rows[promise.closer.node] == promise.closer.row:
+            return
+        peers = [q for q in self.holders.values() if q is not p]
+        if not self.on.all_deny or all(q in self.running.values() and self._link(p, q) for q in peers):
+            p.promise = None
+
     def _complete(self, p, closing):
         if closing in p.missed:
             raise Failure("a directory from the past is accepted")
@@ -856,9 +865,10 @@ STEPS = dict(add=("p", 4), remove=("pxx", 5), assign=("px", 3), increment=("p", 
              expire=("p", 2), expire_early=("p", 2), send=("pp", 6), send_one=("ppx", 8), late=("npx", 3),
              publish=("px", 1), forget=("p", 4), forget_one=("px", 6), repair=("ppx", 3), begin=("pp", 4),
              read=("px", 6), receive=("p", 6), finish=("p", 2), load=("pp", 3), feed=("pp", 2), sync=("p", 2),
-             ask=("p", 1), answer=("pp", 4), conclude=("p", 2), barrier=("p", 3), close=("p", 2), save=("p", 2),
-             restart=("n", 1.5), wipe=("n", 1), roll_back=("nx", 0.5), salvage=("px", 0.3), damage=("ppx", 0.3),
-             leave=("pp", 0.7), dismiss=("n", 0.2), revive=("n", 0.3), split=("n", 1), trim=("p", 1))
+             abandon=("p", 1), ask=("p", 1), answer=("pp", 4), conclude=("p", 2), barrier=("p", 3), close=("p", 2),
+             save=("p", 2), restart=("n", 1.5), wipe=("n", 1), roll_back=("nx", 0.5), salvage=("px", 0.3),
+             damage=("ppx", 0.3), leave=("pp", 0.7), dismiss=("n", 0.2), revive=("n", 0.3), split=("n", 1),
+             trim=("p", 1))
 
 PHRASES = dict(
     CLOSED="increment 0, increment 1, sync 0, wipe 0, wipe 1, close 0",
@@ -914,6 +924,7 @@ STORIES = dict(
     no_prefix="CLOSED, fold 0, wipe 1, send_one 2 1 0, reset 1, sync 0",
     void="add 1, save 1, wipe 1, close 0, roll_back 1 0, send 1 2, wipe 1",
     spoiled="add 1, save 1, wipe 1, close 0, roll_back 1 0, send 1 2, send 2 3",
+    all_deny="add 0, close 0, send 0 1, split 1, wipe 0, send 0 2, abandon 2",
     hand_over="add 0, repair 0 1 0, wipe 0, leave 1 2",
     spare="SESSION, touch 1, remove 0 1 1, sync 0",
     new_spare="SESSION, touch 0, sync 0, touch 0, remove 1 1 1, sync 0",

@@ -301,10 +301,7 @@ private:
         const node_id id = node_id(random_.between(1, cluster_.size()));
         const std::uint64_t choice = random_.below(6);
         if (choice < 2) {
-            // The buggy node could hide a newcomer that nobody else has met, which would then miss a closing.
-            const bool is_hidden = id == nodes && (cluster_.size() < nodes || !cluster_[id].is_running() ||
-                                                   !cluster_[id]->admin().members()->status().is_member);
-            cut_off_ = choice == 0 && !is_hidden ? id : node_id();
+            cut_off_ = choice == 0 ? id : node_id();
         } else if (choice == 2 && buggy_ <= cluster_.size()) {
             cluster_.restart_later(cluster_[buggy_], 400ms);
         } else if (choice == 3 && id != buggy_ && buggy_ <= cluster_.size() &&

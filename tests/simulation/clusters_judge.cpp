@@ -9,8 +9,20 @@ namespace {
 
 constexpr const char* judged_key = "elements";
 constexpr net::nanoseconds answer_timeout = std::chrono::seconds(2);
+/// Each start adds one to a digit of its own, in base 4.
+constexpr std::size_t starts_per_counter = 30;
+constexpr std::int64_t doubled_digits = 0x2aaa'aaaa'aaaa'aaaa;
+
+[[nodiscard]] auto counter_of(replication::node& at, std::size_t start) {
+    return at.open<crdt::pn_counter>(std::format("starts {}", start / starts_per_counter));
+}
 
 } // namespace
+
+void clusters_judge::count_start(replication::node& at) {
+    const std::int64_t digit = std::int64_t{1} << (2 * (starts_ % starts_per_counter));
+    counter_of(at, starts_++).update([digit](auto starts) { starts.increment(digit); });
+}
 
 net::task<std::string> clusters_judge::write(replication::node* at, bool is_durable) {
     const std::uint64_t element = writes_.size();
@@ -50,6 +62,12 @@ net::task<std::string> clusters_judge::read(replication::node* at) {
 
 std::string clusters_judge::check_content(replication::node& at) const {
     const std::uint64_t cluster = cluster_id_of(at);
+    for (std::size_t start = 0; start < starts_; start += starts_per_counter) {
+        if (const std::int64_t digits = counter_of(at, start)->value(); (digits & doubled_digits) != 0) {
+            return std::format("node {} has counted a start twice: {:x}", std::uint64_t{at.self().node},
+                               digits);
+        }
+    }
     const auto set = at.open<element_set>(judged_key);
     for (const std::uint64_t element : set.read()) {
         if (const write_record& record = writes_.at(element);

@@ -4,9 +4,11 @@
 //    its data since, or a removal was forced.
 // 2. No node has writes of two clusters.
 // 3. A write that was rejected is on no node, and a node without a cluster confirms no majority.
+// 4. The write with which a process begins is counted at most once, whatever its clock says.
 #pragma once
 
 #include <phoenix/crdt/or_set.hpp>
+#include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <cstddef>
@@ -24,6 +26,9 @@ public:
     [[nodiscard]] net::task<std::string> write(replication::node* at, bool is_durable);
 
     [[nodiscard]] net::task<std::string> read(replication::node* at);
+
+    /// Makes a local write. Must be called once the directory is read.
+    void count_start(replication::node& at);
 
     [[nodiscard]] std::string check_content(replication::node& at) const;
 
@@ -46,6 +51,7 @@ private:
     /// The index is the element.
     std::vector<write_record> writes_;
     std::size_t first_promised_ = 0;
+    std::size_t starts_ = 0;
     std::uint64_t answers_ = 0;
 };
 

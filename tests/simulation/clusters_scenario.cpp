@@ -18,6 +18,7 @@
 #include <functional>
 #include <map>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -39,8 +40,10 @@ struct founding_machine : test_node {
     node_id id = 0;
     bool has_disk = false;
     bool is_wanted = false;
-    /// True if a process with the present data was told to leave.
+    /// True if a process with the present data was told to leave, or was started during its removal.
     bool may_have_left = false;
+    /// The number of removals of this machine that have begun, and have not succeeded.
+    std::size_t open_removals = 0;
     /// The number of directories that it has given up.
     std::size_t volumes = 0;
     /// The cluster to which its data is known to belong; 0 for none.
@@ -102,6 +105,7 @@ private:
         own.is_wanted = is_wanted;
         own.has_disk = disks_ > 1 || (disks_ == 1 && random_.below(2) == 0);
         own.types.add<clusters_judge::element_set>("set");
+        own.types.add<crdt::pn_counter>("counter");
         own.prepare = [this, &own] {
             return prepare(&own);
         };
@@ -175,6 +179,7 @@ private:
 
     [[nodiscard]] net::task<> watch(founding_machine* own) {
         co_await (*own)->until_directory_read();
+        judge_.count_start(**own);
         for (;;) {
             co_await net::sleep_for(250ms);
             if (const std::uint64_t id = cluster_id_of(**own);
@@ -269,6 +274,7 @@ private:
     [[nodiscard]] net::task<> remove(founding_machine* at, node_id gone) {
         using enum replication::removal_mode;
         replication::departure kind = replication::departure::for_good;
+        ++cluster_[gone].open_removals;
         replication::result<> removed = co_await (*at)->admin().remove_member(gone, kind, 5s, checked);
         // During the faults, the others may only be cut off.
         if (!removed && world_.is_calm() && ++refused_removals_ > 2) {
@@ -276,6 +282,11 @@ private:
             kind = refused_removals_ > 4 ? replication::departure::with_loss : kind;
             removed = co_await (*at)->admin().remove_member(gone, kind, 5s, forced);
         }
+        cluster_[gone].open_removals -= removed.outcome != replication::outcome::unknown ? 1 : 0;
+        constexpr std::string_view referral = "ask node ";
+        const std::size_t named = removed.reason.rfind(referral);
+        asked_next_ =
+            named != std::string::npos ? std::stoi(removed.reason.substr(named + referral.size())) : 0;
         at->note(std::format("removes node {}: {}", std::uint64_t{gone}, to_string(removed)));
     }
 
@@ -288,6 +299,7 @@ private:
                 if (own.volumes != 0) {
                     forget_data(own);
                 }
+                own.may_have_left = own.open_removals > 0;
                 own.is_wanted = true;
                 world_.start(own.machine());
             }
@@ -387,8 +399,9 @@ private:
                             (!list.is_member && other->admin().members()->status().is_member));
                 };
                 if (std::ranges::none_of(cluster_, comes_first)) {
-                    own.errand = [this, &own, known] {
-                        return remove(&own, known);
+                    founding_machine& asked = asked_next_ != 0 ? cluster_[asked_next_] : own;
+                    asked.errand = [this, &asked, known] {
+                        return remove(&asked, known);
                     };
                 }
                 return std::format("waits for node {}", std::uint64_t{known});
@@ -413,6 +426,8 @@ private:
     std::map<std::uint64_t, bool> clusters_;
     std::map<node_id, std::string> obstacles_;
     std::size_t refused_removals_ = 0;
+    /// The node to which the last refusal of a removal has referred the operator; 0 for none.
+    node_id asked_next_ = 0;
     std::size_t founder_waits_ = 0;
     net::nanoseconds next_restart_{0};
     scenario_cluster<founding_machine> cluster_;

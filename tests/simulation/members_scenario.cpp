@@ -255,6 +255,7 @@ private:
         // Repairs would hide bugs.
         options.repair.interval = options.tuning.repair.scrub_interval = {};
         options.raft_members = {.directory = own.has_disk() ? "/" : "", .may_vote = own.can_vote};
+        options.bootstrap_expect = 1;
         options.bootstrap_delay = 0s; // the first node never loses its disk
         options.raft = {.directory = own.can_vote ? "/raft" : "", .voters_max = voters_max_};
         options.tuning.raft.snapshot_after_entries = 20;

@@ -22,13 +22,14 @@ std::uint64_t unzigzag(std::uint64_t raw) noexcept {
 } // namespace
 
 void write_replica(byte_writer& out, const replica_id& replica, const replica_id* previous) {
-    const replica_id before = previous != nullptr ? *previous : replica_id{};
+    const replica_id before = previous != nullptr ? replica_renaming::encoded(*previous) : replica_id{};
+    const std::uint64_t distance = replica_renaming::encoded(replica).incarnation - before.incarnation;
     out.write_varint(replica.node - before.node);
     if (previous != nullptr && replica.node == before.node) {
-        out.write_varint(replica.incarnation - before.incarnation - 1);
+        out.write_varint(distance - 1);
     } else {
         // A signed difference, which is small if both nodes started within hours of each other (replica_totals.hpp).
-        out.write_varint(zigzag(replica.incarnation - before.incarnation));
+        out.write_varint(zigzag(distance));
     }
 }
 

@@ -165,8 +165,7 @@ void rights_matrix::write(byte_writer& out) const {
     }
     out.write_varint(heirs_.size());
     for (const auto& each : heirs_) {
-        out.write_varint(each.key);
-        out.write_varint(each.total[0]);
+        write_value(out, replica_id{node_id(each.key), each.total[0]});
     }
 }
 

@@ -53,7 +53,7 @@ struct copy_contents {
 
 /// The facts by which a copy is judged.
 struct closing_standing : copy_contents {
-    /// The incarnation in which its directory first met a peer; 0 unless the process was restored from that directory.
+    /// The incarnation in which its directory first met a cluster; 0 unless the process was restored from that directory.
     std::uint64_t first_incarnation = 0;
     codec::closing_id completed = {};
     codec::closing_id promised = {};
@@ -125,8 +125,11 @@ public:
 
     // --- Links.
 
-    /// Must be called when a link comes up. From then on, the directory may have votes and data that others rely on.
+    /// Must be called when the copy gets into a cluster. From then on, it may have votes and data that others rely on.
     void meet(const crdt::replica_id& self) noexcept;
+
+    /// True if no cluster can have any data of this copy.
+    [[nodiscard]] bool is_fresh() const noexcept { return first_incarnation_ == 0 && !is_excused_; }
 
     [[nodiscard]] closing_state report(copy_contents here) const;
 

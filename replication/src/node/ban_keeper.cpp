@@ -25,8 +25,7 @@ namespace {
 
 ban_keeper::ban_keeper(context node) noexcept
     : loop_(node.loop), shard_(node.ordinary), members_(node.members), list_(node.members.list()),
-      mesh_(node.sessions), incarnations_(node.incarnations), review_(node.review),
-      departures_(node.departures), has_past_(node.has_past),
+      mesh_(node.sessions), incarnations_(node.incarnations), departures_(node.departures),
       has_handed_over_(std::move(node.has_handed_over)) {}
 
 result<> ban_keeper::expect_removable(const departure_plan& plan) const {
@@ -118,18 +117,10 @@ void ban_keeper::enforce() {
     if (!stays_out() && list_.is_outdated()) {
         stay_out();
     }
-    // An emptied node knows no bans. If it has loaded from a banned one, it must not pass that data on.
-    if (!stays_out() && review_.relies_on_banned_peer()) {
-        loop_.log(
-            net::log_level::error, node_component, "loaded_from_banned_node",
-            "this node has loaded its data from a node that was removed for good, so it shares that ban",
-            {{"node", self().node}});
-        members_.merge({.node = self().node, .ban = self().incarnation});
-    }
     if (!stays_out() && list_.is_banned(self().node) && !shard_.is_stopping()) {
         const std::uint64_t ban = list_.rows().at(self().node).ban;
-        if (!has_past_ && shard_.others().known_nodes() == 0 && shard_.guard().is_valid_incarnation(ban)) {
-            // This process began empty, and has met no node. Its data only seems older than the ban, as its clock is behind.
+        if (list_.closings().is_fresh() && shard_.guard().is_valid_incarnation(ban)) {
+            // No member has seen the data of this node. It only seems older than the ban, as its clock is behind.
             incarnations_.overtake(ban);
             members_.merge({.node = self().node, .first_incarnation = self().incarnation});
         } else {

@@ -6,7 +6,6 @@
 // A node that has missed a closing is outdated, and stays out in the same way. Use the class only on the loop's thread.
 #pragma once
 
-#include "node/copy_review.hpp"
 #include "node/departure_check.hpp"
 #include "node/incarnation_keeper.hpp"
 
@@ -24,10 +23,7 @@ public:
         member_exchange& members;
         mesh& sessions;
         incarnation_keeper& incarnations;
-        const copy_review& review;
         departure_check& departures;
-        /// True if the node has restored members or changes from its disk.
-        const bool& has_past;
         /// True if the node has been told to leave, and the other members have all its data.
         std::function<bool()> has_handed_over;
     };
@@ -70,9 +66,7 @@ private:
     const member_list& list_;
     mesh& mesh_;
     incarnation_keeper& incarnations_;
-    const copy_review& review_;
     departure_check& departures_;
-    const bool& has_past_;
     std::function<bool()> has_handed_over_;
 };
 

@@ -13,6 +13,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <ranges>
 #include <system_error>
 #include <utility>
 
@@ -174,7 +175,7 @@ net::task<> cluster_identity::found() {
 
 codec::raft_member_list cluster_identity::first_list(const std::vector<node_id>& founders) const {
     codec::raft_member_list first{.cluster_id = loop_.random() | 1U, .number = 1};
-    for (const node_id node : founders) {
+    for (const node_id node : founders | std::views::take(list_members_max)) {
         const codec::list_status& status = *lists_.status_of(node);
         const std::string& address = lists_.others().members().rows().at(node).address;
         first.rows.push_back({.node = node,
@@ -224,8 +225,9 @@ std::shared_ptr<void> cluster_identity::introduce(node_id node, std::uint64_t th
 
 net::task<> cluster_identity::join(const session_peer* peer) {
     if (peer->cluster_id == 0) {
-        // This node is about to get the data of that cluster, and must not carry it into another.
-        is_former_ = is_former_ || peer->has_former_cluster;
+        if (peer->has_former_cluster) {
+            co_await file_.remove_mark();
+        }
         co_return;
     }
     if (lists_.latest().number == 0) {
@@ -235,6 +237,17 @@ net::task<> cluster_identity::join(const session_peer* peer) {
     while (cluster_id() == 0) {
         co_await progress_.wait_until(net::no_deadline);
     }
+}
+
+bool cluster_identity::inherit_former_cluster(const session_peer& peer) {
+    if (cluster_id() != 0 || peer.is_former_cluster_checked) {
+        return false;
+    }
+    if (is_former_) {
+        throw handshake_refused(close_reason::replaced,
+                                "this node has met a former cluster during the handshake");
+    }
+    return is_former_ = peer.has_former_cluster;
 }
 
 } // namespace phoenix::replication::detail

@@ -87,6 +87,10 @@ public:
                                                   codec::welcome& greeting);
     [[nodiscard]] net::task<> join(const session_peer* peer);
 
+    /// Returns true if a new link makes is_former() true, so that this node carries the peer's data into no other cluster.
+    /// Throws handshake_refused if another link has done that during the handshake.
+    [[nodiscard]] bool inherit_former_cluster(const session_peer& peer);
+
 private:
     void changed();
     [[nodiscard]] founding_facts facts() const;

@@ -1,6 +1,5 @@
 #include "node/copy_review.hpp"
 
-#include <algorithm>
 #include <vector>
 
 namespace phoenix::replication::detail {
@@ -22,7 +21,7 @@ void copy_review::review() {
         // Loading has fetched everything from the linked peers. The others count once they have reported a later time.
         const known_peer* const peer = shard_.others().find_latest(node);
         if (is_first && shard_.others().is_linked(node)) {
-            loaded_from_[node] = row.incarnation;
+            loaded_from_.insert(node);
         }
         if (node == self().node || (loaded_from_.contains(node) && !row.may_lack_writes()) ||
             (peer != nullptr && peer->joined_us > opened_us_)) {
@@ -35,16 +34,6 @@ void copy_review::review() {
         members_.merge({.node = self().node, .standing = {.step = own.standing.step + 1}});
         work_.set();
     }
-}
-
-bool copy_review::relies_on_banned_peer() const {
-    // A ban that this node has taken part in covers the process that it has met, and finds no link to it.
-    const auto was_banned_before = [this](const auto& source) {
-        const codec::member& row = list_.rows().at(source.first);
-        return row.is_banned() && (row.ban < source.second || shard_.others().is_linked(source.first));
-    };
-    return list_.rows().at(self().node).may_lack_writes() &&
-           std::ranges::any_of(loaded_from_, was_banned_before);
 }
 
 } // namespace phoenix::replication::detail

@@ -8,7 +8,7 @@
 #include "shard/shard.hpp"
 
 #include <cstdint>
-#include <map>
+#include <set>
 
 namespace phoenix::replication::detail {
 
@@ -34,9 +34,6 @@ public:
     /// Updates this node's row.
     void review();
 
-    /// True if this node is in doubt, and has loaded its data from a node that was banned before.
-    [[nodiscard]] bool relies_on_banned_peer() const;
-
 private:
     [[nodiscard]] const crdt::replica_id& self() const noexcept { return shard_.self(); }
 
@@ -45,9 +42,9 @@ private:
     const member_list& list_;
     tick_agenda& work_;
     const bool& has_past_;
-    /// The cluster time at which this process first opened, or 0; and the incarnations to which it was linked then.
+    /// The cluster time at which this process first opened, or 0; and the nodes to which it was linked then.
     std::uint64_t opened_us_ = 0;
-    std::map<node_id, std::uint64_t> loaded_from_;
+    std::set<node_id> loaded_from_;
     bool is_due_ = true;
 };
 

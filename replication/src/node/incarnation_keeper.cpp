@@ -80,7 +80,7 @@ void incarnation_keeper::renew_if_due() {
                   identity_.rival())
             : "peers have reported batches that this process has not made: one of them "
               "is faulty, or this machine was reverted to a snapshot";
-    begin_incarnation(incarnation_above(identity_.rival()));
+    renew_above(identity_.rival());
     if (shard_.is_fenced()) {
         set_fenced(false);
     }
@@ -99,7 +99,7 @@ std::uint64_t incarnation_keeper::incarnation_above(std::uint64_t highest) {
 }
 
 void incarnation_keeper::overtake(std::uint64_t highest) {
-    begin_incarnation(incarnation_above(highest));
+    renew_above(highest);
     loop_.log(net::log_level::warning, node_component, "new_incarnation",
               fmt::format("node {} already ran in incarnation {}: the clock may have been set back; the node "
                           "continues in incarnation {}",

@@ -32,6 +32,10 @@ public:
     void check_reports();
     /// Switches to an incarnation above `highest`, which another process with this node's id has used. Closes all links.
     void overtake(std::uint64_t highest);
+
+    /// The same without a warning.
+    void renew_above(std::uint64_t highest) { begin_incarnation(incarnation_above(highest)); }
+
     /// Takes a new incarnation if the identity_watch asks for it. That ends the fencing.
     void renew_if_due();
     [[nodiscard]] net::monotonic_time renewal_due() const noexcept;

@@ -11,12 +11,13 @@
 
 namespace phoenix::replication::detail {
 
-net::task<std::optional<codec::raft_member_list>> list_file::read() const {
+net::task<std::optional<codec::raft_member_list>> list_file::read() {
     try {
         raft::file_records from = co_await raft::file_records::open(path());
         const std::span<const std::byte> only = co_await from.next();
         const std::span<const std::byte> payload = raft::open_record(only, 0).payload;
-        co_return payload.empty() ? codec::raft_member_list() : read_list(payload);
+        has_mark_ = payload.empty();
+        co_return has_mark_ ? codec::raft_member_list() : read_list(payload);
     } catch (const std::system_error& e) {
         if (e.code() != std::errc::no_such_file_or_directory) {
             throw;
@@ -27,12 +28,22 @@ net::task<std::optional<codec::raft_member_list>> list_file::read() const {
 
 net::task<> list_file::write(codec::raft_member_list list) {
     constexpr record_kind kind{1};
+    const net::semaphore::permit permit = co_await changing_.acquire();
     co_await expect_same_directory();
     const std::vector<std::byte> only =
         raft::make_record(kind, 0, list.number != 0 ? write_list(list) : std::vector<std::byte>());
     raft::record_writer file = co_await raft::record_writer::create(path() + ".next");
     co_await file.add(only);
+    has_mark_ = list.number == 0;
     co_await file.commit(path());
+}
+
+net::task<> list_file::remove_mark() {
+    const net::semaphore::permit permit = co_await changing_.acquire();
+    if (std::exchange(has_mark_, false)) {
+        co_await net::remove_file(path());
+        co_await net::sync_directory(directory_);
+    }
 }
 
 net::task<> list_file::expect_same_directory() {

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <phoenix/codec/detail/list_messages.hpp>
+#include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/task.hpp>
 
 #include <cstdint>
@@ -25,10 +26,13 @@ public:
 
     /// Returns nothing if the file does not exist, and a list with the number 0 for the mark. Throws
     /// errc::unreadable_data if the file is damaged.
-    [[nodiscard]] net::task<std::optional<codec::raft_member_list>> read() const;
+    [[nodiscard]] net::task<std::optional<codec::raft_member_list>> read();
 
     /// Replaces the file. Throws the errors of net::file, and like expect_same_directory().
     [[nodiscard]] net::task<> write(codec::raft_member_list list);
+
+    /// Removes the file if it holds the mark. Throws like write().
+    [[nodiscard]] net::task<> remove_mark();
 
     /// Throws errc::not_durable if the path no longer leads to the directory of the first call.
     [[nodiscard]] net::task<> expect_same_directory();
@@ -37,6 +41,8 @@ private:
     const std::string directory_;
     /// See net::file::origin().
     std::uint64_t origin_ = 0;
+    bool has_mark_ = false;
+    net::semaphore changing_{1};
 };
 
 } // namespace phoenix::replication::detail

@@ -59,7 +59,8 @@ std::vector<std::byte> list_keeper::apply(const raft::command& next) {
     } catch (const std::system_error&) {
         return {}; // a faulty leader has declared it committed; later lists must still take effect
     }
-    if (list.number <= number_ || list.number > number_ + list_lead_max) {
+    // The first list of a group continues the numbers of all earlier groups.
+    if (list.number <= number_ || (number_ != 0 && list.number > number_ + list_lead_max)) {
         return {};
     }
     number_ = list.number;
@@ -165,6 +166,16 @@ net::task<result<std::uint64_t>> list_keeper::recover(std::optional<codec::list_
         }
     }
     codec::raft_member_list next = exchange_.latest();
+    for (const codec::list_row& each : next.rows) {
+        // A node without a vote cannot tell whether the voters still agree.
+        const codec::list_status* const peer = exchange_.status_of(node_id(each.node));
+        if (each.is_member() && each.node != exchange_.self() && peer != nullptr && !peer->lacks_group &&
+            lacks_group()) {
+            co_return result<>::rejected(
+                errc::invalid_options,
+                fmt::format("this node has no vote on the member list: ask node {}", each.node));
+        }
+    }
     if (removed && !is_applicable(next, *removed)) {
         co_return result<>::rejected(errc::conflict, "the list has changed meanwhile");
     }
@@ -327,18 +338,19 @@ net::task<bool> list_keeper::prepare_generation(codec::list_request wanted) {
          exchange_.others().members().is_banned(node))) {
         co_return false;
     }
-    if (wanted.row.is_member() || !wanted.is_forced) {
-        if (generation_of(exchange_.current()) != generation_of(exchange_.latest())) {
-            co_return false;
-        }
-        // The next generation's majorities need not overlap those of the previous one.
-        const net::monotonic_time deadline = net::later(loop_.now(), 5 * keeper_timeout(group_));
-        const result<> spread = co_await exchange_.host().spread_writes(
-            other_members_with_data(exchange_.current(), 0), deadline);
-        if (!spread) {
-            log_delay(spread.reason, net::log_level::warning);
-            co_return false;
-        }
+    const bool is_forced = wanted.is_forced && !wanted.row.is_member();
+    if (!is_forced && generation_of(exchange_.current()) != generation_of(exchange_.latest())) {
+        co_return false;
+    }
+    // The next generation's majorities need not overlap those of the previous one. Even a forced removal keeps that
+    // guarantee if it can.
+    const net::monotonic_time deadline =
+        net::later(loop_.now(), (is_forced ? 1 : 5) * keeper_timeout(group_));
+    const result<> spread =
+        co_await exchange_.host().spread_writes(other_members_with_data(exchange_.current(), 0), deadline);
+    if (!spread && !is_forced) {
+        log_delay(spread.reason, net::log_level::warning);
+        co_return false;
     }
     if (wanted.row.is_member()) {
         co_return true;

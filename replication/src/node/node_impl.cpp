@@ -299,6 +299,9 @@ net::task<> node_impl::recover() {
     co_await identity_.restore(has_run);
     // The writes of a node that has only run alone are no evidence of what its cluster has.
     has_past_ = has_run && identity_.has_belonged();
+    if (identity_.is_former()) {
+        list_.closings().meet(self());
+    }
     shard_.life().set_has_data(shard_.disk()->is_filled() && identity_.has_belonged());
     if (!identity_.has_belonged()) {
         shard_.disk()->withhold_filled();
@@ -585,6 +588,11 @@ void node_impl::session_up(session& added) {
     }
     restore_.admit(added.peer());
     bans_.admit(added.peer());
+    if (identity_.inherit_former_cluster(added.peer())) {
+        // The other peers would get that cluster's data without knowing it.
+        close_links("this node has met the data of a former cluster", &added);
+        list_.closings().meet(self());
+    }
     admission_.accept();
     protocols_.link_up(loop_.now(), added);
     try {
@@ -626,7 +634,11 @@ std::uint64_t node_impl::kept_time() const {
 
 net::task<> node_impl::join_cluster(const session_peer* peer) {
     restore_.admit(*peer); // a node that restores a backup must not take the id of a cluster that refuses it
+    early_.hear(*peer);
     co_await identity_.join(peer);
+    if (peer->cluster_id != 0) {
+        co_await early_.move_above_closed();
+    }
 }
 
 result<> node_impl::expect_members(const consistency_level& wanted) const {
@@ -667,12 +679,19 @@ void node_impl::adopt(const codec::raft_member_list& list) {
     members_changed();
 }
 
+void node_impl::close_links(const std::string& why, const session* spared) {
+    for (session* const each : mesh_.all()) {
+        if (each != spared && !each->peer().is_admin_client()) {
+            mesh_.close(*each, close_reason::replaced, why);
+        }
+    }
+}
+
 void node_impl::enter_cluster() {
     // The peers have no id, and get one only in a handshake.
-    for (session* const each : mesh_.all()) {
-        if (!each->peer().is_admin_client()) {
-            mesh_.close(*each, close_reason::replaced, "this node has joined a cluster");
-        }
+    close_links("this node has joined a cluster");
+    if (identity_.is_founder()) {
+        list_.closings().meet(self());
     }
     // The data that this node has loaded so far need not be the cluster's. Only a founder knows that there is no other.
     const bool has_all = identity_.is_founder() && (!shard_.is_loading() || list_.member_ids().size() == 1);

@@ -21,6 +21,7 @@
 #include "node/copy_review.hpp"
 #include "node/departure_check.hpp"
 #include "node/directory_stamp.hpp"
+#include "node/early_writes.hpp"
 #include "node/incarnation_keeper.hpp"
 #include "node/link_admission.hpp"
 #include "node/memory_shares.hpp"
@@ -197,6 +198,8 @@ private:
     void members_changed();
     /// Follows the first list of a node that has run without one.
     void enter_cluster();
+    /// Makes the peers repeat their handshakes.
+    void close_links(const std::string& why, const session* spared = nullptr);
     void write_metrics(telemetry::metric_writer& out);
 
     // --- mesh_handler
@@ -233,6 +236,7 @@ private:
 
     [[nodiscard]] std::shared_ptr<void> introduce(node_id node, std::uint64_t theirs,
                                                   codec::welcome& greeting) override {
+        early_.describe(greeting);
         return identity_.introduce(node, theirs, greeting);
     }
 
@@ -399,8 +403,9 @@ private:
                                              parts_.rooms->set_fenced(is_fenced);
                                          }
                                      }};
+    early_writes early_{shard_, list_.closings(), incarnations_};
     copy_review review_{shard_, members_, work_, has_past_};
-    ban_keeper bans_{{loop_, shard_, members_, mesh_, incarnations_, review_, departures_, has_past_,
+    ban_keeper bans_{{loop_, shard_, members_, mesh_, incarnations_, departures_,
                       [this] { return identity_.lists().has_handed_over(); }}};
     bool has_rollback_mark_ = false;
     /// Set once the list from the disk is adopted, or there is none.

@@ -467,6 +467,42 @@ void shard::begin_incarnation(std::uint64_t incarnation, const std::function<voi
     gc_.restart();
 }
 
+[[gnu::cold]] void shard::rename_origins(const crdt::detail::replica_renaming& renaming) {
+    delta_.rejoin().publish_leftovers(loop_.now());
+    for (std::size_t index = 0; index < objects_.table().indices(); ++index) {
+        const stored_object* const found = objects_.table().find_at(index);
+        if (found == nullptr) {
+            continue;
+        }
+        const std::unique_ptr<unpacked_object> copy = found->clone();
+        crdt::byte_writer state;
+        {
+            const crdt::detail::replica_renaming::scope renamed(renaming);
+            copy->write_state(state);
+        }
+        try {
+            objects_.restore(copy->type().id(), copy->key(), state.bytes());
+        } catch (const crdt::decode_error& e) {
+            log(net::log_level::error, "early_write_dropped",
+                fmt::format(
+                    "dropped the writes to {}, which cannot move to a later incarnation ({}): correct the "
+                    "clock, and write again",
+                    quote_key(copy->key()), e.what()),
+                {{"node", self().node}});
+            objects_.restore(copy->type().create(copy->key()));
+        }
+    }
+    delta_.rename_origins(renaming);
+    writes_.rename_origins(renaming);
+    if (disk_) {
+        disk_->forget_batches();
+    }
+    log(net::log_level::warning, "early_writes_renamed",
+        "this node has moved early writes to a later incarnation, since their writer's clock was behind",
+        {{"node", self().node}});
+    work_.set();
+}
+
 void shard::publish_capabilities() {
     skipped_types_ = objects_.skipped_types().size();
     members_.merge({.node = self().node,

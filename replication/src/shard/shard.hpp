@@ -205,6 +205,9 @@ public:
     [[nodiscard]] std::uint64_t highest_incarnation(node_id node) const;
     /// Continues in a later incarnation. `close_links` must close all links.
     void begin_incarnation(std::uint64_t incarnation, const std::function<void()>& close_links);
+    /// Gives the changes of some origins other names, in the objects and on the disk. Must directly follow
+    /// begin_incarnation(). Preconditions: no snapshot and no transfer is under way.
+    void rename_origins(const crdt::detail::replica_renaming& renaming);
     /// Writes the types and limits of this replica into the member list.
     void publish_capabilities();
     /// A fenced shard accepts no writes, since a later process runs with the same node id.

@@ -233,7 +233,9 @@ std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
     peer_.receiver_ban =
         theirs.terms.has(codec::admission_terms::has_receiver_ban) ? theirs.terms.receiver_ban : 0;
     peer_.has_former_cluster = theirs.terms.has(codec::admission_terms::has_former_cluster);
+    peer_.is_former_cluster_checked = terms_.has(codec::admission_terms::has_former_cluster);
     peer_.list = std::move(theirs.list);
+    peer_.closed = std::move(theirs.closed);
     peer_.backup = theirs.terms.backup;
     peer_.is_restoring = theirs.terms.has(codec::admission_terms::is_restoring);
     std::memcpy(&peer_.session_number, transcript().data(), sizeof peer_.session_number);

@@ -78,6 +78,7 @@ struct handshake_options {
     [[nodiscard]] codec::limits handshake_limits() const noexcept {
         codec::limits raised = frames;
         raised.frame_bytes_max = std::max(frames.frame_bytes_max, codec::limits().frame_bytes_max);
+        raised.vector_entries_max = std::max(frames.vector_entries_max, codec::limits().vector_entries_max);
         raised.types_max = raised.name_bytes_max = raised.text_bytes_max = 65'536;
         return raised;
     }
@@ -103,10 +104,13 @@ struct session_peer {
     std::uint64_t backup = 0;
     bool is_restoring = false;
     bool has_former_cluster = false;
+    /// True if this node has claimed a former cluster, too, so that the two were compared.
+    bool is_former_cluster_checked = false;
     /// The id of the cluster that the link belongs to: that of either side, or 0 if neither is founded.
     std::uint64_t cluster_id = 0;
-    /// See codec::welcome::list.
+    /// As in codec::welcome.
     std::vector<std::byte> list = {};
+    std::vector<codec::identity> closed = {};
     /// Known to both sides, and different for each handshake. Never 0.
     std::uint64_t session_number = 0;
     /// The number of the relayed session that both sides move to this connection; 0 if a new session begins.

@@ -7,6 +7,7 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <algorithm>
 #include <string>
 #include <vector>
 
@@ -202,6 +203,42 @@ BOOST_FIXTURE_TEST_CASE(the_directories_of_two_former_clusters_do_not_mix, found
     }
     BOOST_TEST((listed_by(at(1)) == ids{1, 2} && listed_by(at(3)) == ids{3, 4}));
     BOOST_TEST((!holds(at(1), "theirs") && !holds(at(3), "ours")));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_newcomer_carries_no_data_from_one_former_cluster_to_another, founding_lab) {
+    add_founder({2});
+    add_founder({1});
+    add_founder({4});
+    add_founder({3});
+    world.run_for(10s);
+    BOOST_TEST_REQUIRE((put_durably(1, "ours").is_ok() && put_durably(3, "theirs").is_ok()));
+    forget_lists();
+    world.start(machine(1));
+    test_node& newcomer = add_founder({1});
+    await([&] { return newcomer.has_objects() && holds(newcomer, "ours"); });
+    world.run_for(2s);
+    world.kill(machine(1));
+    world.start(machine(3));
+    world.start(machine(4));
+    newcomer.options.peers = {address_of(3)};
+    restart(newcomer);
+    world.run_for(20s);
+    BOOST_TEST((!holds(at(3), "ours") && !holds(newcomer, "theirs")));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_member_without_a_vote_does_not_recover_a_list_that_its_voters_still_keep,
+                        founding_lab) {
+    add_founders(4);
+    for (test_node& each : nodes()) {
+        each.options.raft.voters_max = 3;
+    }
+    world.run_for(20s);
+    const auto spare = std::ranges::find_if(
+        nodes(), [](const test_node& each) { return list_of(each).status().voters.empty(); });
+    BOOST_TEST_REQUIRE((spare != nodes().end()));
+    const std::uint64_t number = list_of(*spare).status().number;
+    BOOST_TEST(await(*spare, list_of(*spare).recover()).reason.contains("ask node"));
+    BOOST_TEST(list_of(*spare).status().number == number);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

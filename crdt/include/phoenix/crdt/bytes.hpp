@@ -30,6 +30,7 @@
 #include <phoenix/crdt/detail/compact_dot.hpp>
 #include <phoenix/crdt/detail/float_mode.hpp>
 #include <phoenix/crdt/detail/portable_order.hpp>
+#include <phoenix/crdt/detail/replica_renaming.hpp>
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/crdt/replica.hpp>
 
@@ -224,7 +225,7 @@ struct value_bytes<replica_id> {
 
     static void write(byte_writer& out, const replica_id& value) {
         out.write_varint(value.node);
-        out.write_varint(value.incarnation);
+        out.write_varint(detail::replica_renaming::encoded(value).incarnation);
     }
 
     static replica_id read(byte_reader& in) {

@@ -134,6 +134,11 @@ std::string bootstrap::disagreement(const survey& peers, const configuration& fi
             return fmt::format("expected bootstrap_expect to be {} on all nodes, found {} on node {}",
                                context_.options.bootstrap_expect, answer.initial_members, node);
         }
+        // Nodes with different member lists could choose initial members that have no node in common.
+        if (answer.proposed != 0 && first.cluster_id != 0 &&
+            find_node(first.all(), node_id(node)) == nullptr) {
+            return fmt::format("node {} expects other initial members", node);
+        }
     }
     if (first.cluster_id == 0) {
         return "this node is not among the initial members, or one of them does not take part in Raft groups "

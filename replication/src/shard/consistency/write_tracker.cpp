@@ -56,16 +56,23 @@ void write_tracker::before_tick() noexcept {
     }
 }
 
+void write_tracker::rename_origins(const crdt::detail::replica_renaming& renaming) {
+    for (auto& [origin, incarnation] : renaming_.incarnations) {
+        incarnation = renaming({origin.node, incarnation}).incarnation;
+    }
+    renaming_.incarnations.append_range(renaming.incarnations);
+}
+
 acknowledgements write_tracker::acknowledged(const write_mark& mark, consistency_level wanted,
                                              const batch_vector& received) const {
     // A peer can have the batches of this incarnation, and lack those that the process has made in an earlier one.
     batch_vector batches;
     for (const auto& [origin, number] : written_) {
         if (origin < mark.origin) {
-            batches.advance(origin, number);
+            batches.advance(renaming_(origin), number);
         }
     }
-    batches.advance(mark.origin, mark.number);
+    batches.advance(mark.origin == delta_.self() ? mark.origin : renaming_(mark.origin), mark.number);
     const bool is_joined_here = batches.leq(delta_.joined());
     batches.merge(received);
     const bool has_self = wanted.is_durable() ? on_disk_.is_durable_here(batches) : is_joined_here;

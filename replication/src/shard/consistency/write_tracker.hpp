@@ -76,6 +76,9 @@ public:
     /// Resumes the waiting coroutines if the acknowledgements or the members may have changed.
     void update();
 
+    /// Makes the marks of renamed incarnations refer to their new names.
+    void rename_origins(const crdt::detail::replica_renaming& renaming);
+
 private:
     using future_mark = std::shared_ptr<std::optional<write_mark>>;
 
@@ -91,6 +94,7 @@ private:
     tick_agenda& work_;
     /// The last batch of each incarnation of this process.
     batch_vector written_;
+    crdt::detail::replica_renaming renaming_;
     /// Receives the result of the next mark(); null if nobody waits for that.
     future_mark next_mark_;
     /// The turn of the loop in which acknowledge_writes() was last called.

@@ -1,5 +1,7 @@
 #include "shard/gc/closing_runner.hpp"
 
+#include <chrono>
+
 namespace phoenix::replication {
 
 net::task<> closing_runner::run() {
@@ -54,7 +56,10 @@ net::task<bool> closing_runner::until_answered(std::uint64_t request) {
     const auto is_decided = [this] {
         return !holder_.is_closer() || holder_.find_silent() == 0;
     };
-    co_await steps_.until([&] { return is_decided() || barriers_.has_passed(request); });
+    // The promises keep the ended processes out, so a holder whose disk hangs must not prolong them for ever.
+    constexpr net::nanoseconds answer_max = std::chrono::minutes(1);
+    co_await steps_.until([&] { return is_decided() || barriers_.has_passed(request); },
+                          net::later(steps_.now(), answer_max));
     // A holder that has answered the barrier, but not the closing, has another view, or has given up.
     co_await steps_.until(is_decided, retry_due());
     holder_.check_view();

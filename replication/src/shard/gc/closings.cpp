@@ -38,7 +38,9 @@ std::span<const codec::frame_kind> closings::kinds() const noexcept {
 void closings::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     links_[link] = {peer.replica};
     reported_.reset();
-    ledger_.meet(delta_.self());
+    if (!members_.is_cluster() || members_.number() != 0) {
+        ledger_.meet(delta_.self());
+    }
     // The link may bring a batch, and be gone again before a tick sees that the view has changed.
     if (!std::ranges::binary_search(holders_, peer.replica)) {
         give_up();

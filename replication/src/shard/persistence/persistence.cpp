@@ -174,6 +174,12 @@ void persistence::update_owner() {
     }
 }
 
+void persistence::forget_batches() {
+    durable_.clear();
+    present_ = {};
+    request_snapshot();
+}
+
 // --- Appending.
 
 void persistence::pin_next_record() {

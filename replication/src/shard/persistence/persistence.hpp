@@ -125,6 +125,9 @@ public:
     /// Must be called when the shard gets a new incarnation.
     void update_owner();
 
+    /// Counts no batch as durable until the next snapshot. Precondition: none is being written.
+    void forget_batches();
+
     // --- For the log.
 
     [[nodiscard]] const copy_tag& tag() const noexcept { return tag_; }

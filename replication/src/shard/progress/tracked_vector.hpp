@@ -39,6 +39,12 @@ public:
         return true;
     }
 
+    /// Precondition: no reader keeps the entries.
+    void clear() {
+        entries_ = {};
+        changes_.forget_through([](const crdt::replica_id&) { return true; });
+    }
+
     /// Increases with every change. A new reader calls `visit_changes(0, visit)`, which visits all entries.
     [[nodiscard]] std::uint64_t revision() const noexcept { return changes_.count(); }
 

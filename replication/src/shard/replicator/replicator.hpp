@@ -136,6 +136,9 @@ public:
     /// Continues as a later incarnation of this node. Earlier writes keep their incarnation.
     void begin_incarnation(net::monotonic_time now, std::uint64_t incarnation);
 
+    /// Applies a renaming to the vectors, and empties the log. Preconditions: there are no links and no open batch.
+    void rename_origins(const crdt::detail::replica_renaming& renaming);
+
     /// See incoming_transfer::request_full_sync(). A tick must follow.
     void request_full_sync(node_id node, incoming_transfer::sync_callback callback) {
         incoming_.request_full_sync(node, std::move(callback));

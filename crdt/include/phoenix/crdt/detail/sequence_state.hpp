@@ -369,8 +369,7 @@ void sequence_state<Derived, Value>::write(byte_writer& out) const {
     const sequence_replicas replicas(tree_, seen_);
     out.write_varint(replicas.sorted.size());
     for (const replica_slot slot : replicas.sorted) {
-        out.write_varint(seen_.replica(slot).node);
-        out.write_varint(seen_.replica(slot).incarnation);
+        write_value(out, seen_.replica(slot));
     }
     for (const replica_slot slot : replicas.sorted) {
         const auto runs = tree_.runs(slot);
@@ -393,8 +392,7 @@ void sequence_state<Derived, Value>::write_content(byte_writer& out) const {
     out.write_varint(tree_.size());
     for (const sequence_span& span : tree_.content(seen_)) {
         out.write_varint(span.length);
-        out.write_varint(seen_.replica(span.slot()).node);
-        out.write_varint(seen_.replica(span.slot()).incarnation);
+        write_value(out, seen_.replica(span.slot()));
         out.write_varint(span.first.counter());
         write_values(out, span);
     }

@@ -1,0 +1,52 @@
+// Moves the writes that a node has made before it met its cluster out of the incarnations that the cluster has closed.
+//
+//   early.describe(greeting);                       // in each handshake
+//   early.hear(peer);
+//   co_await early.move_above_closed();             // at its end, before any data is exchanged
+//
+// An empty process takes its incarnation from the clock. If that is behind, a closing may have ended the incarnation
+// already, and the members would take the new writes for data from the past. No member has seen these writes, so they
+// can be given another incarnation. Nodes without a cluster may have passed them to each other. Each of those nodes
+// chooses the same new name, since no closing completes until all of them have joined.
+//
+// Use the class only on the loop's thread.
+#pragma once
+
+#include <phoenix/crdt/detail/replica_renaming.hpp>
+#include <phoenix/crdt/dot_vector.hpp>
+
+#include "node/incarnation_keeper.hpp"
+
+namespace phoenix::replication::detail {
+
+/// Returns names directly above the `closed` incarnations for those of the `origins` that are among them.
+[[nodiscard]] crdt::detail::replica_renaming plan_renaming(const batch_vector& origins,
+                                                           const crdt::dot_vector& closed);
+
+class early_writes {
+public:
+    /// The references must outlive this object.
+    early_writes(shard& ordinary, const closing_ledger& ledger, incarnation_keeper& incarnations) noexcept
+        : shard_(ordinary), ledger_(ledger), incarnations_(incarnations) {}
+
+    /// Fills in codec::welcome::closed.
+    void describe(codec::welcome& greeting) const;
+
+    /// Records the incarnations that a peer calls closed. Must precede the adoption of its cluster.
+    void hear(const session_peer& peer);
+
+    /// Renames the writes of these incarnations, and waits until the disk has the result. A renaming begins a new
+    /// incarnation, which ends the handshake.
+    [[nodiscard]] net::task<> move_above_closed();
+
+private:
+    shard& shard_;
+    const closing_ledger& ledger_;
+    incarnation_keeper& incarnations_;
+    /// Passed on to other newcomers, since the ledger learns of the closings only from a link.
+    crdt::dot_vector heard_;
+    /// The batches that this node had after the last renaming.
+    batch_vector renamed_;
+};
+
+} // namespace phoenix::replication::detail

@@ -1,0 +1,109 @@
+// Writes that an empty node makes before it meets its cluster, with a clock that is behind.
+#include "../../support/test_cluster.hpp"
+#include "node/early_writes.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(early_writes_test)
+
+namespace {
+
+using namespace std::chrono_literals;
+
+/// Five members, whose first incarnations are closed.
+struct closed_cluster : test_cluster {
+    closed_cluster() {
+        add_mesh(5);
+        settle();
+        for (const test_node& each : nodes()) {
+            count_at(each);
+            restart(each, net::sim::ending::stopped);
+            world.run_for(30s);
+        }
+    }
+
+    static void count_at(const test_node& on) {
+        on->open<crdt::grow_counter>("hits").update([](auto hits) { hits.increment(); });
+    }
+
+    /// Restarts a node, which then writes while it is cut off from the members 1 to 3.
+    void write_early(const test_node& on, net::nanoseconds clock_jump = -1h) {
+        world.jump_clock(on.machine(), clock_jump);
+        restart(on);
+        await([&on] { return on.has_objects(); });
+        count_at(on);
+        world.run_for(2s);
+    }
+
+    void expect_everywhere(std::uint64_t hits) {
+        world.run_for(40s);
+        for (const test_node& each : nodes()) {
+            BOOST_TEST(each->admin().loading_obstacle() == "");
+            BOOST_TEST(each->open<crdt::grow_counter>("hits")->value() == hits);
+        }
+    }
+};
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(only_closed_incarnations_get_new_names_and_keep_their_order) {
+    batch_vector origins;
+    for (const crdt::replica_id origin : {crdt::replica_id{1, 7}, {1, 900}, {1, 5000}, {2, 7}}) {
+        origins.advance(origin, 3);
+    }
+    crdt::dot_vector closed;
+    closed.advance({1, 1000}, crdt::dot_vector::closed);
+    const crdt::detail::replica_renaming renaming = detail::plan_renaming(origins, closed);
+    BOOST_TEST(renaming.incarnations.size() == 2U);
+    BOOST_TEST(renaming({1, 7}).incarnation == 1009U);
+    BOOST_TEST(renaming({1, 900}).incarnation == 1010U);
+}
+
+BOOST_FIXTURE_TEST_CASE(an_early_write_is_kept_and_reaches_its_level, closed_cluster) {
+    partition({5});
+    write_early(at(5));
+    const auto confirmed = spawn(at(5), at(5)->write_barrier(call_options(consistency_level::majority, 30s)));
+    heal();
+    BOOST_TEST(await(confirmed).reason == "");
+    expect_everywhere(6);
+    BOOST_TEST(at(5).has_said("has moved early writes"));
+}
+
+BOOST_FIXTURE_TEST_CASE(early_writes_that_newcomers_have_exchanged_count_once, closed_cluster) {
+    partition({4, 5});
+    world.kill(machine(5));
+    write_early(at(4));
+    write_early(at(5));
+    await([this] { return at(4)->open<crdt::grow_counter>("hits")->value() == 2U; });
+    heal();
+    expect_everywhere(7);
+}
+
+BOOST_AUTO_TEST_CASE(early_writes_on_a_disk_count_once_even_if_the_power_fails_meanwhile) {
+    for (net::nanoseconds delay = 0ms; delay < 8ms; delay += 1ms) {
+        closed_cluster here;
+        here[5].options.directory = "/data";
+        here.partition({5});
+        here.write_early(here[5]);
+        here.write_early(here[5], 1min);
+        here.heal();
+        here.await([&here] { return here[5].has_said("has moved early writes"); });
+        here.world.run_for(delay);
+        here.restart(here[5], net::sim::ending::lost_power);
+        here.expect_everywhere(7);
+        here.restart(here[5]);
+        here.expect_everywhere(7);
+    }
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing
