@@ -18,7 +18,6 @@
 #include <functional>
 #include <map>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -283,10 +282,6 @@ private:
             removed = co_await (*at)->admin().remove_member(gone, kind, 5s, forced);
         }
         cluster_[gone].open_removals -= removed.outcome != replication::outcome::unknown ? 1 : 0;
-        constexpr std::string_view referral = "ask node ";
-        const std::size_t named = removed.reason.rfind(referral);
-        asked_next_ =
-            named != std::string::npos ? std::stoi(removed.reason.substr(named + referral.size())) : 0;
         at->note(std::format("removes node {}: {}", std::uint64_t{gone}, to_string(removed)));
     }
 
@@ -399,9 +394,8 @@ private:
                             (!list.is_member && other->admin().members()->status().is_member));
                 };
                 if (std::ranges::none_of(cluster_, comes_first)) {
-                    founding_machine& asked = asked_next_ != 0 ? cluster_[asked_next_] : own;
-                    asked.errand = [this, &asked, known] {
-                        return remove(&asked, known);
+                    own.errand = [this, &own, known] {
+                        return remove(&own, known);
                     };
                 }
                 return std::format("waits for node {}", std::uint64_t{known});
@@ -426,8 +420,6 @@ private:
     std::map<std::uint64_t, bool> clusters_;
     std::map<node_id, std::string> obstacles_;
     std::size_t refused_removals_ = 0;
-    /// The node to which the last refusal of a removal has referred the operator; 0 for none.
-    node_id asked_next_ = 0;
     std::size_t founder_waits_ = 0;
     net::nanoseconds next_restart_{0};
     scenario_cluster<founding_machine> cluster_;

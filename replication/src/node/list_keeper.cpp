@@ -108,6 +108,26 @@ bool list_keeper::lacks_group() const {
             !now.members.has_quorum(may_remain));
 }
 
+node_id list_keeper::find_voter() const {
+    for (const codec::list_row& each : exchange_.latest().rows) {
+        const codec::list_status* const peer = exchange_.status_of(node_id(each.node));
+        if (each.is_member() && each.node != exchange_.self() && peer != nullptr && !peer->lacks_group) {
+            return node_id(each.node);
+        }
+    }
+    return 0;
+}
+
+bool list_keeper::has_superseded_group() const {
+    // Otherwise, a member may have a later list, which the group of this node has committed.
+    const auto has_latest_list = [this](const codec::list_row& each) {
+        return !each.is_member() || exchange_.list_at(node_id(each.node)) == exchange_.latest().number;
+    };
+    const std::uint64_t own = status().members.cluster_id;
+    return own != 0 && own != exchange_.latest().group && find_voter() != 0 &&
+           std::ranges::all_of(exchange_.latest().rows, has_latest_list);
+}
+
 bool list_keeper::must_create_group() const {
     const codec::raft_member_list& list = exchange_.current();
     // A member with a disk comes first, and then the lowest id.
@@ -166,15 +186,11 @@ net::task<result<std::uint64_t>> list_keeper::recover(std::optional<codec::list_
         }
     }
     codec::raft_member_list next = exchange_.latest();
-    for (const codec::list_row& each : next.rows) {
-        // A node without a vote cannot tell whether the voters still agree.
-        const codec::list_status* const peer = exchange_.status_of(node_id(each.node));
-        if (each.is_member() && each.node != exchange_.self() && peer != nullptr && !peer->lacks_group &&
-            lacks_group()) {
-            co_return result<>::rejected(
-                errc::invalid_options,
-                fmt::format("this node has no vote on the member list: ask node {}", each.node));
-        }
+    // A node without a vote cannot tell whether the voters still agree. Before a forced removal, they have been asked.
+    if (const node_id voter = find_voter(); voter != 0 && lacks_group() && !removed) {
+        co_return result<>::rejected(
+            errc::invalid_options,
+            fmt::format("this node has no vote on the member list: ask node {}", voter));
     }
     if (removed && !is_applicable(next, *removed)) {
         co_return result<>::rejected(errc::conflict, "the list has changed meanwhile");
@@ -258,6 +274,10 @@ net::task<> list_keeper::serve() {
             log_delay(made.reason, net::log_level::warning);
         }
         co_return wake();
+    }
+    if (has_superseded_group()) {
+        // The new group may not need this node, which would then report the lost voters of the old one for ever.
+        co_await attempt(group_.discard(keeper_timeout(group_)));
     }
     list_exchange::requests wanted = exchange_.take_requests();
     if (!leads() || (wanted.empty() && !next_change())) {
@@ -345,7 +365,7 @@ net::task<bool> list_keeper::prepare_generation(codec::list_request wanted) {
     // The next generation's majorities need not overlap those of the previous one. Even a forced removal keeps that
     // guarantee if it can.
     const net::monotonic_time deadline =
-        net::later(loop_.now(), (is_forced ? 1 : 5) * keeper_timeout(group_));
+        net::later(loop_.now(), is_forced ? keeper_timeout(group_) / 2 : 5 * keeper_timeout(group_));
     const result<> spread =
         co_await exchange_.host().spread_writes(other_members_with_data(exchange_.current(), 0), deadline);
     if (!spread && !is_forced) {

@@ -57,6 +57,10 @@ private:
     [[nodiscard]] net::task<> serve();
     /// See codec::list_status::lacks_group.
     [[nodiscard]] bool lacks_group() const;
+    /// Returns another member that has the list's group; 0 if none is linked.
+    [[nodiscard]] node_id find_voter() const;
+    /// True if this node has the data of a group that another one has replaced.
+    [[nodiscard]] bool has_superseded_group() const;
     /// True if no member has a group that can commit, and this node is the one to create it.
     [[nodiscard]] bool must_create_group() const;
     /// Creates the group anew, and commits `next` in it under a number that no other list has.

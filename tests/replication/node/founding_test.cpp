@@ -241,6 +241,28 @@ BOOST_FIXTURE_TEST_CASE(a_member_without_a_vote_does_not_recover_a_list_that_its
     BOOST_TEST(list_of(*spare).status().number == number);
 }
 
+BOOST_FIXTURE_TEST_CASE(a_voter_of_a_lost_group_is_healthy_without_a_vote_in_the_next_one, founding_lab) {
+    add_founders(5);
+    for (test_node& each : nodes()) {
+        each.options.raft.voters_max = 3;
+    }
+    world.run_for(20s);
+    for (const std::size_t id : {1, 2}) {
+        world.kill(machine(id)); // their votes move to the nodes 4 and 5
+        world.run_for(30s);
+    }
+    start_machines();
+    world.run_for(30s);
+    BOOST_TEST_REQUIRE((list_of(at(5)).status().voters == ids{3, 4, 5}));
+    for (const std::size_t id : {1, 2, 3, 4}) {
+        at(id).options.directory = "/empty";
+        restart_at_once(at(id));
+    }
+    world.run_for(1min);
+    BOOST_TEST((list_of(at(1)).status().voters == ids{1, 2, 3}));
+    BOOST_TEST(health(1).summary == "all 5 members are healthy");
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::listed

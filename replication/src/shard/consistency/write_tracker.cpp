@@ -74,7 +74,9 @@ acknowledgements write_tracker::acknowledged(const write_mark& mark, consistency
     }
     batches.advance(mark.origin == delta_.self() ? mark.origin : renaming_(mark.origin), mark.number);
     const bool is_joined_here = batches.leq(delta_.joined());
-    batches.merge(received);
+    for (const auto& [origin, number] : received) {
+        batches.advance(renaming_(origin), number);
+    }
     const bool has_self = wanted.is_durable() ? on_disk_.is_durable_here(batches) : is_joined_here;
     // A peer also acknowledges batches whose changes it has skipped, so its vector alone is no proof.
     return members_.count(wanted, has_self, [&](const known_peer& peer) {

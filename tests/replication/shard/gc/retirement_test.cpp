@@ -239,7 +239,7 @@ BOOST_FIXTURE_TEST_CASE(a_token_outlives_the_retirement_of_earlier_incarnations,
     BOOST_TEST(reach(3, outdated) == errc::invalid_token);
 }
 
-BOOST_AUTO_TEST_CASE(early_writes_in_a_closed_incarnation_are_refused_and_a_disk_prevents_them) {
+BOOST_AUTO_TEST_CASE(early_writes_in_a_closed_incarnation_are_renamed_and_a_disk_prevents_them) {
     for (const char* const directory : {"", "/"}) {
         for (const bool has_watermark : {false, true}) {
             retiring_trio here;
@@ -257,9 +257,10 @@ BOOST_AUTO_TEST_CASE(early_writes_in_a_closed_incarnation_are_refused_and_a_disk
             here.invite(1, "early");
             here.world.run_for(5s);
             const bool has_disk = *directory != '\0';
-            const std::size_t expected = here.invited + (has_disk ? 1 : 0);
-            BOOST_TEST(here.at(1).has_event("data_outdated") == !has_disk);
-            BOOST_TEST(here.guests(1) == (has_disk ? expected : 1));
+            const std::size_t expected = here.invited + 1;
+            BOOST_TEST(here.at(1).has_event("early_writes_renamed") == !has_disk);
+            BOOST_TEST(!here.at(1).has_event("data_outdated"));
+            BOOST_TEST(here.guests(1) == expected);
             BOOST_TEST(here.guests(2) == expected);
             here.restart_and_load(1);
             BOOST_TEST(here.guests(1) == expected);
