@@ -154,11 +154,15 @@ net::task<result<std::uint64_t>> list_keeper::create_group(codec::raft_member_li
     exchange_.set_lacks_group(false);
     try {
         co_await service_.until_started(group_name, timeout);
-        if (const raft::group_status now = status();
-            !now.members.voters.empty() || now.term != raft::term()) {
-            co_await group_.discard(timeout);
+        // A discard interrupts the requests of all groups. So the group of a separated directory, or of a creation that
+        // was interrupted, stays in use.
+        const raft::group_status now = status();
+        if (now.members.all().size() != 1 || !now.members.is_voter(now.self)) {
+            if (!now.members.voters.empty() || now.term != raft::term()) {
+                co_await group_.discard(timeout);
+            }
+            co_await group_.force_bootstrap();
         }
-        co_await group_.force_bootstrap();
         co_await or_throw(group_.catch_up(timeout));
     } catch (const std::system_error& e) {
         rethrow_if_canceled(e);
@@ -169,7 +173,8 @@ net::task<result<std::uint64_t>> list_keeper::create_group(codec::raft_member_li
     }
     // The random cluster id keeps two survivors that both recover from choosing the same number.
     const bool is_first = std::exchange(next.group, status().members.cluster_id) == 0;
-    next.number = (next.number / numbers_skipped + 2 + next.group % 1'000'000) * numbers_skipped;
+    next.number =
+        (std::max(next.number, number_) / numbers_skipped + 2 + next.group % 1'000'000) * numbers_skipped;
     loop_.log(is_first ? net::log_level::debug : net::log_level::info, node_component, "member_group_created",
               "this node has created the Raft group of the member list", {{"node", exchange_.self()}});
     co_return co_await commit(std::move(next), timeout);

@@ -70,8 +70,7 @@ net::task<std::string> group_runner::run() {
 }
 
 net::task<> group_runner::serve(net::scope& children, group_runner* self) {
-    const scope_exit guard(
-        [self] { self->stop_groups(self->doubt_.empty() ? "this node is stopping" : self->doubt_); });
+    const scope_exit guard([self] { self->stop_groups(self->stop_reason()); });
     if (self->log_) {
         children.spawn(self->log_->run());
         // The previous process's last records may exist only in the page cache, so flush them before relying on them.
@@ -94,7 +93,7 @@ net::task<> group_runner::serve(net::scope& children, group_runner* self) {
             each.driver->record_commit();
         }
     }
-    self->stop_groups(self->doubt_.empty() ? "this node is stopping" : self->doubt_);
+    self->stop_groups(self->stop_reason());
     co_await self->finish_log();
 }
 
@@ -145,6 +144,17 @@ void group_runner::stop_groups(const std::string& why) {
     }
 }
 
+bool group_runner::is_restarting() const {
+    return !doubt_.empty() ||
+           std::ranges::any_of(groups_, [](const auto& each) { return each.second->is_discarded(); });
+}
+
+std::string group_runner::stop_reason() const {
+    return !doubt_.empty()   ? doubt_
+           : is_restarting() ? "this node restarts its groups"
+                             : "this node is stopping";
+}
+
 std::string group_runner::disk_failure() const {
     return "the disk with " + context_.options.directory + " has failed";
 }
@@ -160,10 +170,7 @@ void group_runner::log_progressed() {
 }
 
 net::task<> group_runner::release_locks() {
-    const auto is_discarded = [](const auto& each) {
-        return each.second->is_discarded();
-    };
-    if (!doubt_.empty() || std::ranges::any_of(groups_, is_discarded)) {
+    if (is_restarting()) {
         co_return; // the groups start again, and their locks last
     }
     net::monotonic_time deadline = context_.loop.now();

@@ -87,6 +87,8 @@ private:
     /// Ends the alarm once the operator has removed the copy of a contradicted log.
     [[nodiscard]] net::task<> watch_contradicted_files();
     void log_progressed();
+    [[nodiscard]] bool is_restarting() const;
+    [[nodiscard]] std::string stop_reason() const;
     [[nodiscard]] std::string disk_failure() const;
 
     /// Returns null if the group is not open here, or if this member's disk id is not `to_disk`.
