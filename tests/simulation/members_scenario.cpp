@@ -544,6 +544,10 @@ private:
             wanted[each.id] = each.address();
             disks += each.can_vote ? 1 : 0;
         }
+        // A wildcard stands for the interface of a link, and the first node may never have had one for long.
+        if (wanted.size() == 1 && judge_.members().contains(1) && judge_.members().at(1).empty()) {
+            wanted[1].clear();
+        }
         if (wanted != judge_.members()) {
             return "the latest list does not consist of the running nodes and their addresses";
         }

@@ -358,9 +358,11 @@ net::task<bool> list_keeper::prepare_generation(codec::list_request wanted) {
     const node_id node(wanted.row.node);
     const bool is_named = admitted_.empty() || std::ranges::contains(admitted_, node);
     // An absent member could be one of a majority that has moved on by force, or of a list that is created again.
-    if (wanted.row.is_member() &&
-        (!is_named || !exchange_.absent_members().empty() || !exchange_.list_at(node) ||
-         exchange_.others().members().is_banned(node))) {
+    const auto may_join = [&] {
+        return is_named && exchange_.absent_members().empty() && exchange_.list_at(node) &&
+               !exchange_.others().members().is_banned(node);
+    };
+    if (wanted.row.is_member() && !may_join()) {
         co_return false;
     }
     const bool is_forced = wanted.is_forced && !wanted.row.is_member();
@@ -378,7 +380,7 @@ net::task<bool> list_keeper::prepare_generation(codec::list_request wanted) {
         co_return false;
     }
     if (wanted.row.is_member()) {
-        co_return true;
+        co_return may_join(); // it may have gone meanwhile
     }
     // A node may stop as soon as it is off the list. The group must not need its vote by then.
     co_return co_await dismiss_voter(node);

@@ -296,6 +296,17 @@ net::task<result<std::uint64_t>> member_service::remove(node_id node, departure 
     }
     const departure_plan plan{node, kind, mode};
     const net::monotonic_time deadline = net::later(parts_->loop.now(), timeout);
+    // The leader may be adding the node. The list would then get a member that is banned already.
+    const auto is_settled = [&]() -> std::optional<result<std::uint64_t>> {
+        const bool is_changing = lists.latest().number != lists.current().number ||
+                                 (parts_->keeper && parts_->keeper->has_pending_entries());
+        return !is_changing || has_member(lists.current(), node) || mode == removal_mode::forced
+                   ? std::optional(result<std::uint64_t>::ok(0))
+                   : std::nullopt;
+    };
+    if (result<std::uint64_t> settled = co_await parts_->wait(is_settled, deadline); !settled) {
+        co_return settled;
+    }
     // A repeated removal goes through the list, too. It can raise the ban, and accept a loss.
     while (has_member(lists.current(), node) ||
            (find_row(lists.current(), node) != nullptr && !lists.others().members().is_known(node))) {

@@ -410,7 +410,8 @@ def record_link(given, folder):
         options = (*UNAUTHENTICATED, "--compression", "zlib")
         reader = add_plain_peer(cluster, 1, free_ports(1)[0], [], *options).start().ready()
         recorder = Recorder(reader.listen)
-        writer = add_plain_peer(cluster, 2, free_ports(1)[0], [recorder.port], *options).start().ready()
+        # The writer founds the cluster alone. A later founding would end the recorded connection.
+        writer = add_plain_peer(cluster, 2, free_ports(1)[0], [recorder.port], *options, "--member", 2).start().ready()
         for command in writes("") + changes(""):
             write(writer, [command])
         write(writer, [("MULTI",), *writes("block:"), ("EXEC",)])
