@@ -315,8 +315,15 @@ private:
                 own.note("founds the list: " + text_of(founded));
             } else if (!process.removals.empty()) {
                 const auto next = process.removals.extract(process.removals.begin());
-                const replication::result<std::uint64_t> removed =
-                    co_await process.members->remove(node_id(next.key()), next.mapped(), 2s);
+                const node_id gone(next.key());
+                replication::result<std::uint64_t> removed =
+                    co_await process.members->remove(gone, next.mapped(), 2s);
+                // A node may have been added as the second member just before it went for good.
+                if (world_.is_calm() && cluster_[gone].is_gone && judge_.members().size() == 2 &&
+                    removed.reason.contains("force the removal")) {
+                    removed = co_await process.members->remove(gone, next.mapped(), 2s,
+                                                               replication::removal_mode::forced);
+                }
                 own.note("removes node " + std::to_string(next.key()) + ": " + text_of(removed));
             }
         }
