@@ -410,8 +410,9 @@ def record_link(given, folder):
         options = (*UNAUTHENTICATED, "--compression", "zlib")
         reader = add_plain_peer(cluster, 1, free_ports(1)[0], [], *options).start().ready()
         recorder = Recorder(reader.listen)
-        # The writer founds the cluster alone. A later founding would end the recorded connection.
-        writer = add_plain_peer(cluster, 2, free_ports(1)[0], [recorder.port], *options, "--member", 2).start().ready()
+        # The writer expects a third founder. A founding would end the connection, and make the reader load again.
+        writer = add_plain_peer(cluster, 2, free_ports(1)[0], [recorder.port], *options, "--bootstrap-expect", 3,
+                                "--lenient-start").start().ready(PATIENCE_SECONDS)
         for command in writes("") + changes(""):
             write(writer, [command])
         write(writer, [("MULTI",), *writes("block:"), ("EXEC",)])
