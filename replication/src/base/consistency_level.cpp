@@ -53,9 +53,7 @@ result<acknowledgements> consistency_level::check(acknowledgements found, outcom
 std::string to_string(const acknowledgements& found) {
     return fmt::format(
         "acknowledged by {}; missing {}{}", list_nodes(found.nodes), list_nodes(found.missing),
-        found.knows_members
-            ? ""
-            : "; this node belongs to no cluster yet (a single node needs bootstrap_expect = 1)");
+        found.knows_members ? "" : "; this node belongs to no cluster yet, and its health says why");
 }
 
 } // namespace phoenix::replication

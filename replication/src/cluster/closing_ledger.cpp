@@ -274,6 +274,7 @@ void closing_ledger::restore(node_id self, std::span<const std::byte> saved) {
     const bool is_own = state.standing.process.node == self;
     first_incarnation_ = is_own ? state.standing.first_incarnation : 0;
     is_restored_ = first_incarnation_ != 0;
+    is_moved_ = !is_own && state.standing.first_incarnation != 0;
     if (is_own) {
         note_ended(state.standing.process, false);
     }

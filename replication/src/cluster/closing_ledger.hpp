@@ -129,7 +129,9 @@ public:
     void meet(const crdt::replica_id& self) noexcept;
 
     /// True if no cluster can have any data of this copy.
-    [[nodiscard]] bool is_fresh() const noexcept { return first_incarnation_ == 0 && !is_excused_; }
+    [[nodiscard]] bool is_fresh() const noexcept {
+        return first_incarnation_ == 0 && !is_excused_ && !is_moved_;
+    }
 
     [[nodiscard]] closing_state report(copy_contents here) const;
 
@@ -175,6 +177,8 @@ private:
     /// Follows the incarnation of a process that began empty. Its first one may only seem old, if its clock was behind.
     std::uint64_t first_incarnation_ = 0;
     bool is_restored_ = false;
+    /// True if the directory has been in a cluster under another node id.
+    bool is_moved_ = false;
     bool is_excused_ = false;
     bool is_cache_ = false;
     std::uint64_t revision_ = 0;

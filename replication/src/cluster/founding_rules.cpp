@@ -24,10 +24,10 @@ struct founding_texts {
     }
 
     [[nodiscard]] std::string operator()(const unfounded::absence& wait) const {
-        return fmt::format(
-            "waits for a link to node {}. If a founder will never come, remove it, or correct `members` "
-            "or bootstrap_expect",
-            fmt::join(wait.nodes, ", "));
+        return fmt::format("waits for a link to node {}. If a founder will never come, correct `members` or "
+                           "bootstrap_expect; "
+                           "after an upgrade, remove it",
+                           fmt::join(wait.nodes, ", "));
     }
 
     [[nodiscard]] std::string operator()(const unfounded::dissent& wait) const {

@@ -7,7 +7,7 @@
 // An empty process takes its incarnation from the clock. If that is behind, a closing may have ended the incarnation
 // already, and the members would take the new writes for data from the past. No member has seen these writes, so they
 // can be given another incarnation. Nodes without a cluster may have passed them to each other. Each of those nodes
-// chooses the same new name, since no closing completes until all of them have joined.
+// chooses the same new name, since no closing completes until all of them have joined, or are banned.
 //
 // Use the class only on the loop's thread.
 #pragma once

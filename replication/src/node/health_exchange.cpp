@@ -10,6 +10,7 @@
 #include "node/node_impl.hpp"
 #include "node/service_host.hpp"
 #include "telemetry/metric_names.hpp"
+#include "transport/admission.hpp"
 
 #include <fmt/format.h>
 
@@ -333,12 +334,9 @@ private:
         // The other side dials again within seconds, for as long as it runs.
         const refusal_status* const twin = core_.sessions().find_refusal(close_reason::founded_apart);
         if (twin != nullptr && core_.loop().wall_now() - twin->at < std::chrono::seconds(20)) {
-            report.problems.push_back(
-                {.area = health_area::links,
-                 .text = fmt::format(
-                     "meets another cluster of the same name at {}. Correct the peers' addresses; or, to "
-                     "make one cluster of the two, restart the nodes of one side empty",
-                     twin->address)});
+            report.problems.push_back({.area = health_area::links,
+                                       .text = fmt::format("meets another cluster of the same name at {}: {}",
+                                                           twin->address, twin_advice)});
         }
     }
 

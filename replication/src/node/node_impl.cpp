@@ -299,7 +299,7 @@ net::task<> node_impl::recover() {
     co_await identity_.restore(has_run);
     // The writes of a node that has only run alone are no evidence of what its cluster has.
     has_past_ = has_run && identity_.has_belonged();
-    if (identity_.is_former()) {
+    if (identity_.is_former() || !list_.closings().is_fresh()) {
         list_.closings().meet(self());
     }
     shard_.life().set_has_data(shard_.disk()->is_filled() && identity_.has_belonged());
@@ -593,6 +593,9 @@ void node_impl::session_up(session& added) {
         close_links("this node has met the data of a former cluster", &added);
         list_.closings().meet(self());
     }
+    if (cluster_id() != 0 && (!added.peer().is_fresh || !list_.closings().is_fresh())) {
+        list_.closings().meet(self());
+    }
     admission_.accept();
     protocols_.link_up(loop_.now(), added);
     try {
@@ -634,6 +637,11 @@ std::uint64_t node_impl::kept_time() const {
 
 net::task<> node_impl::join_cluster(const session_peer* peer) {
     restore_.admit(*peer); // a node that restores a backup must not take the id of a cluster that refuses it
+    // Another newcomer may have brought this node's early writes along, before the members removed this very copy.
+    if (const std::uint64_t first = list_.rows().at(self().node).first_incarnation;
+        peer->receiver_first_incarnation == first && peer->receiver_ban >= first) {
+        list_.closings().meet(self());
+    }
     early_.hear(*peer);
     co_await identity_.join(peer);
     if (peer->cluster_id != 0) {

@@ -128,10 +128,8 @@ void expect_same_cluster(std::uint64_t own, std::uint64_t theirs, node_id peer) 
         throw handshake_refused(
             close_reason::founded_apart,
             fmt::format(
-                "expected the cluster id {:x}, found {:x} at node {}, which was founded separately: correct "
-                "the "
-                "peers' addresses; or, to make one cluster of the two, restart the nodes of one side empty",
-                own, theirs, peer));
+                "expected the cluster id {:x}, found {:x} at node {}, which was founded separately: {}", own,
+                theirs, peer, twin_advice));
     }
 }
 
@@ -151,10 +149,8 @@ std::string find_foreign_directory(const admission_party& first, const admission
     if (!is_former(former) || !is_foreign) {
         return {};
     }
-    return fmt::format(
-        "node {} has the data of a cluster to which node {} does not belong: correct the peers' addresses; "
-        "or, to make one cluster of the two, restart the nodes of one side empty",
-        former.node, other.node);
+    return fmt::format("node {} has the data of a cluster to which node {} does not belong: {}", former.node,
+                       other.node, twin_advice);
 }
 
 } // namespace phoenix::replication

@@ -16,6 +16,11 @@
 
 namespace phoenix::replication {
 
+/// The remedy for two clusters of one name. An empty node with the id of a running member would fence that member.
+inline constexpr const char* twin_advice = "correct the peers' addresses; or, to give one cluster up with "
+                                           "its data, restart its nodes empty, as newcomers "
+                                           "with unused ids";
+
 /// One side of a handshake.
 struct admission_party {
     node_id node;

@@ -104,12 +104,14 @@ struct session_peer {
     std::uint64_t backup = 0;
     bool is_restoring = false;
     bool has_former_cluster = false;
+    bool is_fresh = false;
     /// True if this node has claimed a former cluster, too, so that the two were compared.
     bool is_former_cluster_checked = false;
     /// The id of the cluster that the link belongs to: that of either side, or 0 if neither is founded.
     std::uint64_t cluster_id = 0;
     /// As in codec::welcome.
     std::vector<std::byte> list = {};
+    std::uint64_t receiver_first_incarnation = 0;
     std::vector<codec::identity> closed = {};
     /// Known to both sides, and different for each handshake. Never 0.
     std::uint64_t session_number = 0;

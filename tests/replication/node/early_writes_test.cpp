@@ -104,6 +104,48 @@ BOOST_AUTO_TEST_CASE(early_writes_on_a_disk_count_once_even_if_the_power_fails_m
     }
 }
 
+BOOST_FIXTURE_TEST_CASE(early_writes_arrive_after_their_node_has_forgotten_a_removal, closed_cluster) {
+    partition({5});
+    at(5).options.life.starts_leniently = true;
+    write_early(at(5));
+    await([this] { return !at(5)->is_loading(); });
+    auto guests = at(5)->open<crdt::or_set<std::string>>("guests");
+    guests.update([](auto set) { set.add("ann"); });
+    BOOST_TEST(guests.remove());
+    await([this] { return at(5)->status().objects == 1; });
+    heal();
+    expect_everywhere(6);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_removed_newcomer_does_not_bring_its_early_writes_again, closed_cluster) {
+    test_node& bringer = add_dialling({1});
+    test_node& removed = add_dialling({1, 6});
+    partition({6, 7});
+    await([&removed] { return removed.has_objects(); });
+    count_at(removed);
+    world.run_for(2s);
+    heal();
+    partition({7});
+    world.run_for(20s);
+    BOOST_TEST_REQUIRE(bringer->open<crdt::grow_counter>("hits")->value() == 6U);
+    BOOST_TEST_REQUIRE(forget(at(1), 7).reason == "");
+    world.run_for(30s);
+    heal();
+    world.run_for(30s);
+    BOOST_TEST(removed->admin().is_banned());
+    BOOST_TEST(at(1)->open<crdt::grow_counter>("hits")->value() == 6U);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_directory_under_another_node_id_keeps_its_names, closed_cluster) {
+    at(5).options.directory = "/data";
+    restart(at(5), net::sim::ending::stopped);
+    world.run_for(30s);
+    at(5).options.id = 6;
+    restart(at(5), net::sim::ending::stopped);
+    expect_everywhere(5);
+    BOOST_TEST(!at(5).has_said("has moved early writes"));
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::testing

@@ -73,6 +73,25 @@ std::uint64_t omission_hash(const stored_object& object) noexcept {
     return hash;
 }
 
+watermark renamed(const watermark& mark, const crdt::detail::replica_renaming& renaming) {
+    watermark made;
+    for (const auto& [origin, number] : mark.batches) {
+        made.batches.advance(renaming(origin), number);
+    }
+    for (const auto& [origin, counter] : mark.dots) {
+        made.dots.advance(renaming(origin), counter);
+    }
+    return made;
+}
+
+void watermarks::rename_origins(const crdt::detail::replica_renaming& renaming) {
+    own_ = renamed(own_, renaming);
+    for (kept_mark& each : kept_) {
+        each.mark = renamed(each.mark, renaming);
+    }
+    update_history();
+}
+
 void watermarks::raise(const watermark& mark) {
     PHOENIX_ASSERT(mark.batches.leq(joined_.entries()), "a node has the batches of its watermark",
                    mark.batches.size());

@@ -47,6 +47,8 @@ struct watermark {
     friend bool operator==(const watermark&, const watermark&) = default;
 };
 
+[[nodiscard]] watermark renamed(const watermark& mark, const crdt::detail::replica_renaming& renaming);
+
 [[nodiscard]] std::vector<codec::vector_entry> dots_to_wire(const crdt::dot_vector& dots);
 [[nodiscard]] crdt::dot_vector dots_from_wire(std::span<const codec::vector_entry> entries);
 
@@ -72,6 +74,9 @@ public:
 
     /// Merges `mark` into this node's watermark. Precondition: this node does not lack it.
     void raise(const watermark& mark);
+
+    /// Applies a renaming to all watermarks. Precondition: no transfer is active.
+    void rename_origins(const crdt::detail::replica_renaming& renaming);
 
     // --- Batches.
 

@@ -38,7 +38,8 @@ std::span<const codec::frame_kind> closings::kinds() const noexcept {
 void closings::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     links_[link] = {peer.replica};
     reported_.reset();
-    if (!members_.is_cluster() || members_.number() != 0) {
+    // A node decides that for its ordinary objects, since it also links with nodes outside any cluster.
+    if (!members_.is_cluster()) {
         ledger_.meet(delta_.self());
     }
     // The link may bring a batch, and be gone again before a tick sees that the view has changed.

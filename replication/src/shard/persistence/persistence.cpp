@@ -176,8 +176,7 @@ void persistence::update_owner() {
 
 void persistence::forget_batches() {
     durable_.clear();
-    present_ = {};
-    request_snapshot();
+    interrupt();
 }
 
 // --- Appending.

@@ -125,7 +125,7 @@ public:
     /// Must be called when the shard gets a new incarnation.
     void update_owner();
 
-    /// Counts no batch as durable until the next snapshot. Precondition: none is being written.
+    /// Counts no batch as durable, and accepts no change, until the next snapshot. Precondition: none is being written.
     void forget_batches();
 
     // --- For the log.

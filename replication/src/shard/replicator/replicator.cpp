@@ -451,17 +451,16 @@ void replicator::begin_incarnation(net::monotonic_time now, std::uint64_t incarn
 [[gnu::cold]] void replicator::rename_origins(const crdt::detail::replica_renaming& renaming) {
     PHOENIX_ASSERT(links_.empty() && !own_.is_open(), "no peer and no batch relies on the old names",
                    links_.size());
-    const batch_vector before = joined();
+    watermark all = renamed({joined(), joined_.dots}, renaming);
     joined_.vector.clear();
-    for (const auto& [origin, number] : before) {
-        joined_.skip_log(renaming(origin), number);
+    for (const auto& [origin, number] : all.batches) {
+        joined_.skip_log(origin, number);
     }
-    for (const auto& [origin, counter] : std::exchange(joined_.dots, {})) {
-        joined_.dots.advance(renaming(origin), counter);
-    }
+    joined_.dots = std::move(all.dots);
     joined_.log.trim(0, [](const crdt::replica_id&, std::uint64_t) { return true; });
     context_.kept_together = joined();
     history_ = {};
+    context_.marks.rename_origins(renaming);
 }
 
 // --- Status.
