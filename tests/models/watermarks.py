@@ -427,12 +427,15 @@ class World:
                     if total > floor]
             self._write(p, COUNTER, rest, self._with_repeats(own))
 
+    def _foldable(self, closing):
+        return closing.ends
+
     def fold(self, p):
         if not p.closing or not covers(p.vector, p.closing.horizon):
             return
         if self.on.one_folder and (p.closing.closer is not p or self.on.stop_folding and p.answered is not p.closing):
             return
-        old = self._written_by(p, p.closing.ends)
+        old = self._written_by(p, self._foldable(p.closing))
         total, kept = value(old), max(select(old, "share"), default=0)
         if old and not total:
             self._write(p, COUNTER, gone=self._with_repeats(old))
