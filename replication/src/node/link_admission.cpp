@@ -74,7 +74,6 @@ codec::admission_terms link_admission::terms_for(node_id node, handshake::side s
                   (seeks_cluster ? admission_terms::seeks_cluster : 0);
     terms.flags |= terms.receiver_ban != 0 ? admission_terms::has_receiver_ban : 0;
     terms.flags |= identity_.is_former() ? admission_terms::has_former_cluster : 0;
-    terms.flags |= members.closings().is_fresh() ? admission_terms::is_fresh : 0;
     restore_.describe(terms);
     if (admits_restrictive_nodes_) {
         return terms;

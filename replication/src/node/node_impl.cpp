@@ -593,7 +593,8 @@ void node_impl::session_up(session& added) {
         close_links("this node has met the data of a former cluster", &added);
         list_.closings().meet(self());
     }
-    if (cluster_id() != 0 && (!added.peer().is_fresh || !list_.closings().is_fresh())) {
+    // Even a peer that is a newcomer itself may pass the cluster's data on later.
+    if (cluster_id() != 0) {
         list_.closings().meet(self());
     }
     admission_.accept();

@@ -234,7 +234,6 @@ std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
         theirs.terms.has(codec::admission_terms::has_receiver_ban) ? theirs.terms.receiver_ban : 0;
     peer_.has_former_cluster = theirs.terms.has(codec::admission_terms::has_former_cluster);
     peer_.is_former_cluster_checked = terms_.has(codec::admission_terms::has_former_cluster);
-    peer_.is_fresh = theirs.terms.has(codec::admission_terms::is_fresh);
     peer_.receiver_first_incarnation = theirs.receiver_first_incarnation;
     peer_.list = std::move(theirs.list);
     peer_.closed = std::move(theirs.closed);

@@ -104,7 +104,6 @@ struct session_peer {
     std::uint64_t backup = 0;
     bool is_restoring = false;
     bool has_former_cluster = false;
-    bool is_fresh = false;
     /// True if this node has claimed a former cluster, too, so that the two were compared.
     bool is_former_cluster_checked = false;
     /// The id of the cluster that the link belongs to: that of either side, or 0 if neither is founded.
