@@ -71,7 +71,8 @@ BOOST_AUTO_TEST_CASE(registers_and_deadlines_are_renamed) {
     BOOST_TEST(is_renamed<mv_register<std::string>>(
         [](auto& title, const replica_id& here) { return title.set(here, "tea"); }));
     BOOST_TEST(is_renamed<lww_register<std::string>>([](auto& title, const replica_id& here) {
-        return title.set(here, "tea", timestamp{here.node == 1 ? 7U : 5U, 0});
+        // The register names only its last writer, which must be a renamed one.
+        return title.stamp() ? title : title.set(here, "tea", timestamp{7, 0});
     }));
     BOOST_TEST(is_renamed<expiring<or_set<std::string>>>([](auto& basket, const replica_id& here) {
         static_cast<void>(basket.change(here, 0, [&](auto& set) { return set.add(here, "tea"); }));
