@@ -583,7 +583,8 @@ private:
         const replication::result<> removed = co_await asked->get()->admin().remove_member(
             gone->options.id, replication::departure::with_loss, timeout, replication::removal_mode::forced);
         asked->note(fmt::format("removes node {}: {}", gone->options.id, to_string(removed)));
-        if (removed) {
+        // A removal that has timed out may still take effect.
+        if (removed.outcome != replication::outcome::rejected) {
             ++tallies_["removed_nodes"];
             gone->is_removed = may_refuse_ = true;
         }
