@@ -309,20 +309,10 @@ def schedule(seed):
     return steps
 
 
-def shrink(steps, without=None):
-    """Returns the text of a failing schedule without its needless steps."""
-    failure = run(steps, without)
-    for width in 16, 4, 2, 1, 1, 1:
-        for index in reversed(range(0, len(steps), width)):
-            if run(steps[:index] + steps[index + width:], without) == failure:
-                steps = steps[:index] + steps[index + width:]
-    return f"{', '.join(' '.join(map(str, step)) for step in steps)} => {failure}"
-
-
 def main(count=1000, first=0):
     seeds = [seed for seed in range(first, first + count) if run(schedule(seed))]
     print(f"All rules: {len(seeds)} failures in {count} schedules from seed {first}")
-    failures = [f"seed {seed}, {shrink(schedule(seed))}" for seed in seeds[:10]]
+    failures = [f"seed {seed}, {watermarks.shrink(schedule(seed), run)}" for seed in seeds[:10]]
     failures += [f"{story} => {failure}" for story in STORIES.values() if (failure := run(parse(story)))]
     if garbage_after_crashes(30) > garbage_after_crashes(15):
         failures.append("expected a counter not to grow while guests keep crashing")

@@ -111,6 +111,7 @@ sequences, remove-wins types, unknown types and the retirement of vector entries
 """
 import collections
 import copy
+import functools
 import itertools
 import math
 import random
@@ -993,20 +994,21 @@ def schedule(seed):
     return size, steps
 
 
-def shrink(size, steps, without=None):
-    """Returns the text of a failing schedule without its needless steps."""
-    failure = run(size, steps, without)
+def shrink(steps, judge):
+    """Returns the text of a failing schedule without its needless steps. `judge` returns the failure of a schedule."""
+    failure = judge(steps)
     for width in 16, 4, 2, 1, 1, 1:
         for index in reversed(range(0, len(steps), width)):
-            if run(size, steps[:index] + steps[index + width:], without) == failure:
+            if judge(steps[:index] + steps[index + width:]) == failure:
                 steps = steps[:index] + steps[index + width:]
-    return f"{size} nodes: {', '.join(' '.join(map(str, step)) for step in steps)} => {failure}"
+    return f"{', '.join(' '.join(map(str, step)) for step in steps)} => {failure}"
 
 
 def main(count=2000, first=0):
     seeds = [seed for seed in range(first, first + count) if run(*schedule(seed))]
     print(f"All rules: {len(seeds)} failures in {count} schedules from seed {first}")
-    failures = [f"seed {seed}, {shrink(*schedule(seed))}" for seed in seeds[:10]]
+    failures = [f"seed {seed}, {size} nodes: {shrink(steps, functools.partial(run, size))}"
+                for seed in seeds[:10] for size, steps in [schedule(seed)]]
     failures += [f"{story} => {failure}" for story in (*STORIES.values(), *RACES) if (failure := run(*parse(story)))]
     for rule in RULES:
         if failure := run(*parse(STORIES[rule]), rule):
