@@ -285,7 +285,7 @@ def run(steps, without=None):
     try:
         for name, *numbers in steps:
             kinds = STEPS[name][0]
-            arguments = [world.running.get(each) if kind in "pmgw" else each for kind, each in zip(kinds, numbers)]
+            arguments = [world.running.get(each) if kind in "pmgw" else each for kind, each in zip(kinds, numbers, strict=True)]
             if None not in arguments and (kinds[0] != "w" or world.may_write(arguments[0])):
                 getattr(world, name)(*arguments)
         world._judge_end()
