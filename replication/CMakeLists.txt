@@ -19,7 +19,7 @@ phoenix_optimize(phoenix_node Os
   cluster/list_rules cluster/member_exchange cluster/member_list cluster/peer_feed node/backup node/ban_keeper
   node/cluster_lag node/copy_review node/departure_check node/directory_stamp node/health node/health_exchange
   node/health_rules node/health_text node/incarnation_keeper node/cluster_identity cluster/founding_rules node/list_file
-  node/link_admission node/list_keeper node/member_service
+  node/guest_loan node/guest_registry node/guest_stay node/link_admission node/list_keeper node/member_service
   node/memory_shares node/node_admin node/node_metrics node/peer_directory node/rights_exchange node/service_host
   node/status_rows node/testing node/unstable node/upgrade_coordinator raft/group/bootstrap raft/group/cluster_view
   raft/group/group_history raft/group/group_metrics raft/group/member_changes raft/group/member_plan
@@ -35,7 +35,8 @@ phoenix_optimize(phoenix_node Os
   shard/repair/object_fetcher shard/repair/object_server shard/repair/peer_comparison shard/repair/peer_repair
   shard/repair/repair_link shard/repair/repair_server shard/shard_report shard/transfer storage/data_directory
   storage/file_io storage/journal_reader storage/length_file storage/segment_pool telemetry transport/admission
-  transport/certificate_watch transport/close_reason transport/dialer transport/discovery transport/handshake
+  transport/certificate_watch transport/close_reason transport/command_link transport/dialer transport/discovery
+  transport/handshake
   transport/handshaker transport/link_credentials transport/own_address transport/refusal_list
   transport/security_options transport/session_acceptor transport/session_host transport/session_opener
   transport/session_options)

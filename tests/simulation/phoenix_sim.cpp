@@ -43,6 +43,13 @@ int main(int count, char** arguments) {
           "long partitions, little memory, old disks and moves: no read shows removed data, or lacks other "
           "data",
           &run_removals},
+         {"guests",
+          "guests come, go, crash and are cut off while members restart: every read is right, and no "
+          "confirmed write is lost",
+          &run_guests},
+         {"guest_history",
+          "as many thousand guests as the seed says pass by: measures whether any cost grows",
+          &run_guest_history},
          {"members",
           "3 to 9 nodes join the member list, leave, are removed and move: no write is lost or comes back",
           &run_members},

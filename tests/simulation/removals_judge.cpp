@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <map>
 #include <utility>
 
 namespace phoenix::simulation::removals {
@@ -33,7 +34,50 @@ constexpr std::uint64_t microseconds_per_second = 1'000'000;
     return (unit_set{1} << count) - 1;
 }
 
+/// Returns the content of all objects. Sets `garbage` to the key of one that should have been forgotten.
+[[nodiscard]] std::map<std::string, std::vector<std::byte>> contents_of(const shard_copy& copy,
+                                                                        std::string& garbage) {
+    std::map<std::string, std::vector<std::byte>> contents;
+    for (std::size_t index = 0; index < copy.objects.indices(); ++index) {
+        const replication::stored_object* const object = copy.objects.table().find_at(index);
+        if (object == nullptr) {
+            continue;
+        }
+        if (object->is_removed() || object->has_garbage() || object->deadline() != no_deadline) {
+            garbage = object->key();
+        }
+        if (crdt::byte_writer content; object->write_content(content)) {
+            contents[std::string(object->key())] = content.take();
+        }
+    }
+    return contents;
+}
+
 } // namespace
+
+std::string compare_at_rest(const std::vector<shard_copy>& copies) {
+    const shard_copy& first = copies.front();
+    std::string garbage;
+    const auto expected = contents_of(first, garbage);
+    for (const shard_copy& copy : copies) {
+        const auto found = contents_of(copy, garbage);
+        const std::string nodes =
+            fmt::format("nodes {} and {}", first.objects.self().node, copy.objects.self().node);
+        if (!(copy.joined == first.joined)) {
+            return fmt::format("{} have different batches in shard {}", nodes, copy.shard);
+        }
+        if (const auto [a, b] = std::ranges::mismatch(found, expected);
+            a != found.end() || b != expected.end()) {
+            return nodes + " differ in " +
+                   (b == expected.end() || (a != found.end() && *a < *b) ? a : b)->first;
+        }
+        if (!garbage.empty()) {
+            return fmt::format("node {} keeps garbage or a deadline in {}", copy.objects.self().node,
+                               garbage);
+        }
+    }
+    return {};
+}
 
 judge::judge(std::uint64_t seed, std::vector<std::string> prefixes,
              std::function<void(const std::string&)> note)

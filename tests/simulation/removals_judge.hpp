@@ -36,6 +36,9 @@ struct shard_copy {
     const replication::batch_vector& joined;
 };
 
+/// Names a difference between the copies of a shard, or garbage in one of them; empty if there is none.
+[[nodiscard]] std::string compare_at_rest(const std::vector<shard_copy>& copies);
+
 /// The judge's record of one copy. Each copy begins with an empty one.
 struct copy_history {
     struct object {

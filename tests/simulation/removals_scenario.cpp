@@ -649,54 +649,14 @@ private:
 
     // --- The end.
 
-    /// Returns the content of all objects. Sets `garbage` to the key of one that should have been forgotten.
-    [[nodiscard]] static std::map<std::string, std::vector<std::byte>> contents_of(const shard_copy& copy,
-                                                                                   std::string& garbage) {
-        std::map<std::string, std::vector<std::byte>> contents;
-        for (std::size_t index = 0; index < copy.objects.indices(); ++index) {
-            const replication::stored_object* const object = copy.objects.table().find_at(index);
-            if (object == nullptr) {
-                continue;
-            }
-            if (object->is_removed() || object->has_garbage() || object->deadline() != no_deadline) {
-                garbage = object->key();
-            }
-            if (crdt::byte_writer content; object->write_content(content)) {
-                contents[std::string(object->key())] = content.take();
-            }
-        }
-        return contents;
-    }
-
     [[nodiscard]] std::string find_difference(std::size_t shard) const {
-        std::optional<shard_copy> first;
-        std::map<std::string, std::vector<std::byte>> expected;
+        std::vector<shard_copy> copies;
         for (const host& each : cluster_) {
-            const std::optional<shard_copy> copy = each.find_copy(shard);
-            if (!copy) {
-                continue;
-            }
-            std::string garbage;
-            const auto found = contents_of(*copy, garbage);
-            if (!first) {
-                first.emplace(*copy);
-                expected = found;
-            }
-            const std::string nodes =
-                fmt::format("nodes {} and {}", first->objects.self().node, each.options.id);
-            if (!(copy->joined == first->joined)) {
-                return fmt::format("{} have different batches in shard {}", nodes, shard);
-            }
-            if (const auto [a, b] = std::ranges::mismatch(found, expected);
-                a != found.end() || b != expected.end()) {
-                return nodes + " differ in " +
-                       (b == expected.end() || (a != found.end() && *a < *b) ? a : b)->first;
-            }
-            if (!garbage.empty()) {
-                return fmt::format("node {} keeps garbage or a deadline in {}", each.options.id, garbage);
+            if (const std::optional<shard_copy> copy = each.find_copy(shard)) {
+                copies.push_back(*copy);
             }
         }
-        return first ? "" : fmt::format("no node serves shard {}", shard);
+        return copies.empty() ? fmt::format("no node serves shard {}", shard) : compare_at_rest(copies);
     }
 
     [[nodiscard]] std::string find_unfinished() const {

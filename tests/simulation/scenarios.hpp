@@ -20,6 +20,8 @@ namespace phoenix::simulation {
 [[nodiscard]] net::sim::outcome run_durable(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_gc(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_removals(const net::sim::run_options& options);
+[[nodiscard]] net::sim::outcome run_guests(const net::sim::run_options& options);
+[[nodiscard]] net::sim::outcome run_guest_history(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_sessions(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_members(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_clusters(const net::sim::run_options& options);

@@ -119,13 +119,14 @@ net::task<> test_node::run(net::sim::node& machine) {
 }
 
 net::task<> test_node::run_node(net::loop& here) {
+    const node_options complete = co_await borrow_identity(options);
     agents::schema kinds;
     std::optional<node> self;
     if (declare) {
         declare(kinds);
-        self.emplace(here, options, kinds);
+        self.emplace(here, complete, kinds);
     } else {
-        self.emplace(here, types, options);
+        self.emplace(here, types, complete);
     }
     running_ = &*self;
     const scope_exit at_end([this] {
@@ -212,6 +213,10 @@ test_node& test_cluster::add_dialling(const std::vector<std::size_t>& numbers) {
         added.options.peers.push_back(address_of(number));
     }
     return added;
+}
+
+test_node& test_cluster::add_guest() {
+    return add({.cluster = "lab", .secret = options(1).secret, .peers = {address_of(1)}, .is_guest = true});
 }
 
 std::deque<test_node>& test_cluster::add_mesh(std::size_t count) {

@@ -388,6 +388,9 @@ public:
     /// Adds a node with the next id, which dials the machines with these numbers.
     test_node& add_dialling(const std::vector<std::size_t>& numbers);
 
+    /// Adds a guest that names only the first machine.
+    test_node& add_guest();
+
     /// Adds nodes with the ids 1 to `count`, which all dial each other, to an empty cluster. Returns nodes().
     std::deque<test_node>& add_mesh(std::size_t count);
 

@@ -33,12 +33,14 @@ struct change_arguments {
     bool accepts_loss = false;
     bool is_forced = false;
     bool is_full_sync = false;
+    bool shows_guests = false;
 };
 
 exit_code manage_members(const std::string& name, change_arguments& options) {
     using replication::departure;
     if (name == "list") {
-        return report(options.ask(detail::members_command{members_verb::list}), "");
+        const members_verb verb = options.shows_guests ? members_verb::list_guests : members_verb::list;
+        return report(options.ask(detail::members_command{verb}), "");
     }
     if (name == "bootstrap") {
         return report(options.ask(detail::members_command{members_verb::bootstrap}),
@@ -82,7 +84,8 @@ action define_members(CLI::App& command) {
     command.description("Show the members of a cluster, create their list, or remove a dead one");
     command.footer(change_statuses);
     const auto options = std::make_shared<change_arguments>(command);
-    command.add_subcommand("list", "Show the members that a node knows");
+    command.add_subcommand("list", "Show the members that a node knows, and the number of guests")
+        ->add_flag("--guests", options->shows_guests, "Also show each guest");
     command.add_subcommand("bootstrap",
                            "Wait until the cluster is founded, and let a node that is alone found one");
     command.add_subcommand("recover",

@@ -91,6 +91,10 @@ bool closing::has(const crdt::replica_id& process) const noexcept {
     return std::ranges::binary_search(holders, process);
 }
 
+bool closing::excludes(const crdt::replica_id& origin, std::uint64_t number) const noexcept {
+    return ended.is_closed(origin) && number > horizon.at(origin) && !batch_vector::is_summary(number);
+}
+
 bool closing_state::is_blank() const noexcept {
     return !completed.exists() && !promised.exists() && standing.first_incarnation == 0 &&
            standing.origins.empty() && standing.ended.empty();
@@ -160,7 +164,7 @@ bool closing_ledger::complete(const codec::closing_id& id) {
 }
 
 void closing_ledger::adopt(closing later) {
-    completed_ = std::move(later);
+    settled_ = std::exchange(completed_, std::move(later));
     if (promised_.id <= completed_.id) {
         promised_ = {};
     }
@@ -244,6 +248,12 @@ closing_verdict closing_ledger::receive(const copy_contents& here, const closing
         ++revision_;
     }
     return closing_verdict::accepted;
+}
+
+void closing_ledger::follow(const closing& completed) {
+    if (completed.id > completed_.id) {
+        adopt(completed);
+    }
 }
 
 bool closing_ledger::withholds(const crdt::replica_id& peer, const crdt::replica_id& origin,

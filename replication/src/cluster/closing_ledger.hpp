@@ -43,6 +43,9 @@ struct closing {
     /// Returns the incarnation in which a node takes part; 0 if it does not.
     [[nodiscard]] std::uint64_t incarnation_of(node_id node) const noexcept;
     [[nodiscard]] bool has(const crdt::replica_id& process) const noexcept;
+
+    /// True if the closing ends an origin without this batch.
+    [[nodiscard]] bool excludes(const crdt::replica_id& origin, std::uint64_t number) const noexcept;
 };
 
 /// A process, and the origins of all changes that it has.
@@ -89,6 +92,9 @@ class closing_ledger {
 public:
     [[nodiscard]] const closing& completed() const noexcept { return completed_; }
 
+    /// The last closing whose horizon all guests have, too. It is completed() or an earlier one, and is not saved.
+    [[nodiscard]] const closing& settled() const noexcept { return settled_; }
+
     /// Is later than completed(), or else does not exist.
     [[nodiscard]] const closing& promised() const noexcept { return promised_; }
 
@@ -120,6 +126,12 @@ public:
     /// Completes the promised closing. Returns false if that has another id, unless `id` was completed or superseded.
     [[nodiscard]] bool complete(const codec::closing_id& id);
 
+    /// Makes the completed closing the settled one. Otherwise, that happens when its successor completes.
+    void settle() {
+        settled_ = completed_;
+        ++revision_;
+    }
+
     /// Gives up the promise. Peers that have it, too, follow when they get the next report.
     void break_promise() noexcept;
 
@@ -137,6 +149,9 @@ public:
 
     /// Judges both copies. If they may exchange data, learns from the peer. Otherwise, changes nothing.
     [[nodiscard]] closing_verdict receive(const copy_contents& here, const closing_state& theirs);
+
+    /// The counterpart of receive() for a guest, which neither promises nor judges.
+    void follow(const closing& completed);
 
     /// True if a peer has missed the completed closing. The standing may be an old one of that process.
     [[nodiscard]] bool refuses(const closing_standing& peer) const;
@@ -172,6 +187,7 @@ private:
 
     closing completed_;
     closing promised_;
+    closing settled_;
     codec::closing_id broken_;
     crdt::dot_vector ended_;
     /// Follows the incarnation of a process that began empty. Its first one may only seem old, if its clock was behind.

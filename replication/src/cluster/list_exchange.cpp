@@ -232,7 +232,7 @@ codec::list_row list_exchange::own_row(const codec::raft_member_list& in) const 
 
 std::optional<codec::list_row> list_exchange::own_request() const {
     // The row of a fenced process belongs to its successor.
-    if (current_.number == 0 || node_->is_fenced() || nodes_.is_banned(self_)) {
+    if (current_.number == 0 || node_->is_fenced() || nodes_.is_banned(self_) || codec::is_guest(self_)) {
         return std::nullopt;
     }
     const codec::list_row* const own = find_row(current_, self_);

@@ -47,6 +47,13 @@ void join(codec::member& known, const codec::member& row) {
     known.standing = standing;
 }
 
+/// Each process of a guest begins without data, and ends all earlier ones. Only a ban removes it.
+void derive_guest_fields(codec::member& row, bool is_own) {
+    row.first_incarnation = row.incarnation;
+    row.ban = std::max(row.ban, std::max<std::uint64_t>(row.incarnation, 1) - 1);
+    row.listing = row.is_banned() && !is_own ? 1 : 0;
+}
+
 } // namespace
 
 bool member_list::merge(const codec::member& row) {
@@ -59,7 +66,9 @@ bool member_list::merge(const codec::member& row) {
         const codec::member& later = row.incarnation > before.incarnation ? row : before;
         known.listing = later.listing;
     }
-    if (row.node != self_ && known.is_banned()) {
+    if (codec::is_guest(row.node)) {
+        derive_guest_fields(known, row.node == self_);
+    } else if (row.node != self_ && known.is_banned()) {
         // A node that had not heard of the ban may have listed this one again.
         known.listing |= 1;
     }
@@ -67,6 +76,7 @@ bool member_list::merge(const codec::member& row) {
     const bool is_arrival =
         is_new || known.incarnation != before.incarnation || known.listing != before.listing;
     arrivals_ += is_arrival ? 1 : 0;
+    guest_arrivals_ += is_arrival && codec::is_guest(row.node) ? 1 : 0;
     if (has_changed) {
         changes_.note(node_id(row.node));
     }
@@ -150,13 +160,14 @@ bool member_list::is_known(node_id node) const noexcept {
 }
 
 bool member_list::is_member(node_id node) const noexcept {
-    return number_ != 0 ? std::ranges::binary_search(members_, node) : is_known(node);
+    return number_ != 0 ? std::ranges::binary_search(members_, node)
+                        : is_known(node) && !codec::is_guest(node);
 }
 
 std::vector<node_id> member_list::member_ids() const {
     std::vector<node_id> all = members_;
     for (const auto& [node, row] : rows_) {
-        if (number_ == 0 && !row.is_removed()) {
+        if (number_ == 0 && is_member(node)) {
             all.push_back(node);
         }
     }
@@ -166,6 +177,27 @@ std::vector<node_id> member_list::member_ids() const {
 bool member_list::is_banned(node_id node) const noexcept {
     const auto found = rows_.find(node);
     return found != rows_.end() && found->second.is_banned();
+}
+
+std::vector<crdt::replica_id> member_list::guests() const {
+    std::vector<crdt::replica_id> all;
+    for (const auto& [node, row] : guest_rows()) {
+        if (!row.is_banned()) {
+            all.push_back({node, row.incarnation});
+        }
+    }
+    return all;
+}
+
+bool member_list::has_guest(const crdt::replica_id& process) const noexcept {
+    const auto found = rows_.find(process.node);
+    return codec::is_guest(process.node) && found != rows_.end() &&
+           found->second.incarnation == process.incarnation && !found->second.is_banned();
+}
+
+member_list::row_range member_list::guest_rows() const noexcept {
+    return {rows_.upper_bound(node_id(codec::applicant_node)),
+            rows_.upper_bound(node_id(codec::applicant_node + codec::guests_max))};
 }
 
 bool member_list::is_majority_without(const std::vector<node_id>& absent) const {

@@ -11,11 +11,15 @@
 // in any order, know the same nodes. A long absence alone never removes a node.
 //
 // The *members* are those of the numbered list (list_exchange.hpp). Only they count for majorities, hold shards and vote.
-// Without such a list, as among the copies of a placed shard, all known nodes are members. Not thread-safe.
+// Without such a list, as among the copies of a placed shard, all known nodes are members.
+//
+// A *guest* has a row, too, and is known from its loan until it is banned (node/guest_registry.hpp). It is never a
+// member, and barriers do not wait for it. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/generated/membership.hpp>
 #include <phoenix/codec/detail/list_messages.hpp>
+#include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 
 #include "base/change_log.hpp"
@@ -24,14 +28,22 @@
 
 #include <cstdint>
 #include <map>
+#include <ranges>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 namespace phoenix::replication {
 
+/// Guests leave barriers and repairs to their links with members, so that these costs do not grow with their square.
+[[nodiscard]] constexpr bool are_both_guests(node_id one, node_id other) noexcept {
+    return codec::is_guest(one) && codec::is_guest(other);
+}
+
 class member_list {
 public:
+    using row_range = std::ranges::subrange<std::map<node_id, codec::member>::const_iterator>;
+
     explicit member_list(node_id self) noexcept : self_(self) {}
 
     /// Returns a list for the nodes that may have a copy of a placed shard. It shares the formats of `cluster`, which
@@ -90,6 +102,12 @@ public:
     /// True if the node was removed, and is not known to have started with new data since.
     [[nodiscard]] bool is_banned(node_id node) const noexcept;
 
+    /// Returns the processes of the known guests, ascending.
+    [[nodiscard]] std::vector<crdt::replica_id> guests() const;
+    [[nodiscard]] bool has_guest(const crdt::replica_id& process) const noexcept;
+    /// The rows of all ids that were ever lent.
+    [[nodiscard]] row_range guest_rows() const noexcept;
+
     /// True if a majority remains without the members in `absent`, which must be ascending.
     [[nodiscard]] bool is_majority_without(const std::vector<node_id>& absent) const;
 
@@ -107,6 +125,9 @@ public:
 
     /// The number of times that a node was added, removed or restored, or got a later incarnation.
     [[nodiscard]] std::uint64_t arrivals() const noexcept { return arrivals_; }
+
+    /// The same without guests.
+    [[nodiscard]] std::uint64_t resident_arrivals() const noexcept { return arrivals_ - guest_arrivals_; }
 
     /// False if the types of `sender` are known, and no node has announced or skipped this type.
     [[nodiscard]] bool may_send(const crdt::replica_id& sender, std::uint64_t type) const noexcept;
@@ -156,6 +177,7 @@ private:
     bool is_outdated_ = false;
     change_log<node_id> changes_;
     std::uint64_t arrivals_ = 0;
+    std::uint64_t guest_arrivals_ = 0;
     std::uint64_t number_ = 0;
     std::uint64_t generation_ = 0;
     /// For each node, its latest process that was linked, and the generation of that process.

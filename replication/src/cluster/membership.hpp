@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/codec/detail/delta_messages.hpp>
+#include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 
 #include "base/batch_vector.hpp"
@@ -38,13 +39,15 @@ public:
     /// True once this node has finished loading. Stays false if the node stops while it is loading.
     [[nodiscard]] virtual bool has_opened() const noexcept = 0;
 
-    /// Returns the ids of all other known nodes (member_list.hpp), ascending.
+    /// Returns the ids of all other known nodes (member_list.hpp) but the guests, ascending.
     [[nodiscard]] virtual std::vector<node_id> other_nodes() const = 0;
 
-    /// Returns the ids of the other known nodes and of this node, ascending.
+    /// Like other_nodes(), but includes this node unless it is a guest.
     [[nodiscard]] std::vector<node_id> all_nodes() const {
         std::vector<node_id> all = other_nodes();
-        all.insert(std::ranges::lower_bound(all, members().self()), members().self());
+        if (!codec::is_guest(members().self())) {
+            all.insert(std::ranges::lower_bound(all, members().self()), members().self());
+        }
         return all;
     }
 

@@ -59,6 +59,8 @@ public:
     /// Returns the exit status: `usual`, unless the node has ended with a loss of writes, which it then logs.
     [[nodiscard]] int finish(int usual) const;
 
+    [[nodiscard]] bool is_guest() const noexcept { return options_.node.is_guest; }
+
     /// Needs no loop.
     void announce(net::log_level level, std::string_view event, std::string_view message) const;
 
@@ -185,6 +187,7 @@ net::task<> daemon_run::host_node(net::loop& here, net::cpu_set cpus) {
     if (!options_.node.directory.empty()) {
         co_await create_durable_directory(options_.node.directory);
     }
+    options_.node = co_await borrow_identity(options_.node);
     std::unique_ptr<node> hosted;
     const auto open_node = [&] {
         hosted = options_.make_node ? options_.make_node(here, options_.node)
@@ -259,7 +262,9 @@ int run_daemon(int argc, char** argv, daemon_options options, const std::functio
         return program.finish(0);
     } catch (const std::exception& e) {
         program.announce(net::log_level::error, "failed", e.what());
-        return program.finish(status_of_failure);
+        const auto* const error = dynamic_cast<const std::system_error*>(&e);
+        return program.finish(
+            error != nullptr && error->code() == errc::banned && program.is_guest() ? 4 : status_of_failure);
     }
 }
 

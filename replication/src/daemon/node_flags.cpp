@@ -96,6 +96,9 @@ node_flags::node_flags(flag_set& flags, node_options& options) : flags_(flags), 
 void node_flags::add_common() {
     flags_.begin_group("Common");
     bind_number(app_, "--id", id_, "This node's number, unique in the cluster, at least 1", node_id_format);
+    flags_.add(
+        "--guest", options_.is_guest,
+        "Instead of --id and --data: run as a guest, which never becomes a member, and may come and go");
     flags_.add("--cluster", options_.cluster, "The cluster's name; nodes of other clusters are refused");
     flags_.add(
         "--secret-file", secret_file_,
@@ -135,6 +138,8 @@ void node_flags::add_members() {
     flags_.add("--advertise", address_,
                "HOST:PORT at which the other members dial this peer, or an empty text if they cannot; by "
                "default, a --listen address");
+    add_milliseconds("--guest-timeout", options_.guest_absence_max, {1'000, 1'000'000'000},
+                     "Milliseconds without a link to any member after which this member removes a guest");
     flags_.add("--voters", options_.raft.voters_max,
                "Maximum number of peers that vote on the member list, and in the Raft groups that "
                "follow it: 3 to 7",
@@ -259,8 +264,16 @@ void node_flags::apply_identity() {
     if (derives_id_ && flags_.is_given("--id")) {
         throw std::invalid_argument("--id-from-hostname: expected no --id beside it");
     }
-    options_.id = node_id(derives_id_ ? id_from_hostname() : id_);
-    if (options_.id == 0) {
+    for (const char* const flag : {"--id", "--id-from-hostname", "--data", "--restore", "--lenient-start"}) {
+        if (options_.is_guest && flags_.is_given(flag)) {
+            throw std::invalid_argument(fmt::format("--guest: expected no {} beside it", flag));
+        }
+    }
+    if (options_.is_guest && options_.peers.empty()) {
+        throw std::invalid_argument("--guest: expected --peer with the address of a member");
+    }
+    options_.id = node_id(options_.is_guest ? 0 : derives_id_ ? id_from_hostname() : id_);
+    if (options_.id == 0 && !options_.is_guest) {
         throw CLI::RequiredError("--id");
     }
     if (options_.cluster.empty() && !flags_.is_given("--cluster")) {

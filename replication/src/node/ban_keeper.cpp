@@ -15,6 +15,9 @@ namespace phoenix::replication::detail {
 namespace {
 
 [[nodiscard]] std::string describe_ban(node_id node) {
+    if (codec::is_guest(node)) {
+        return fmt::format("the guest {} has ended, or was removed", node);
+    }
     return fmt::format(
         "node {} was removed for good, and stays out with its present data: restart it with an empty "
         "directory to join again",
@@ -80,8 +83,8 @@ void ban_keeper::stay_out() {
     }
     incarnations_.retire();
     shard_.objects().freeze(own_error());
-    if (has_left()) {
-        return;
+    if (has_left() || codec::is_guest(self().node)) {
+        return; // a guest ends with an error instead
     }
     if (list_.is_outdated()) {
         loop_.log(net::log_level::error, node_component, "data_outdated", describe_own_ban(),
@@ -103,13 +106,17 @@ void ban_keeper::admit(const session_peer& peer) {
     if (peer.receiver_ban != 0 && shard_.guard().is_valid_incarnation(peer.receiver_ban)) {
         members_.merge({.node = self().node, .ban = peer.receiver_ban});
     }
-    if (stays_out() || list_.is_banned(self().node)) {
-        throw handshake_refused(list_.is_outdated() ? close_reason::outdated : close_reason::banned,
-                                describe_own_ban());
-    }
+    expect_inside();
     if (has_ban) {
         members_.merge(
             {.node = node, .first_incarnation = std::min(peer.first_incarnation, peer.replica.incarnation)});
+    }
+}
+
+void ban_keeper::expect_inside() const {
+    if (stays_out() || list_.is_banned(self().node)) {
+        throw handshake_refused(list_.is_outdated() ? close_reason::outdated : close_reason::banned,
+                                describe_own_ban());
     }
 }
 
@@ -119,7 +126,8 @@ void ban_keeper::enforce() {
     }
     if (!stays_out() && list_.is_banned(self().node) && !shard_.is_stopping()) {
         const std::uint64_t ban = list_.rows().at(self().node).ban;
-        if (list_.closings().is_fresh() && shard_.guard().is_valid_incarnation(ban)) {
+        if (!codec::is_guest(self().node) && list_.closings().is_fresh() &&
+            shard_.guard().is_valid_incarnation(ban)) {
             // No member has seen the data of this node. It only seems older than the ban, as its clock is behind.
             incarnations_.overtake(ban);
             members_.merge({.node = self().node, .first_incarnation = self().incarnation});

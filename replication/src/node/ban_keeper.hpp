@@ -43,6 +43,9 @@ public:
     [[nodiscard]] result<> expect_no_ban() const;
     /// Learns of a ban from a peer. Throws handshake_refused if the peer or this node is banned.
     void admit(const session_peer& peer);
+    /// Throws handshake_refused if this node is banned or outdated.
+    void expect_inside() const;
+
     /// Closes the links of banned nodes, and all links to members if this node is banned.
     void enforce();
 

@@ -39,7 +39,7 @@ cluster_identity::cluster_identity(net::loop& owner, member_list& nodes, const p
       file_(list_directory_of(options)),
       lists_(nodes,
              {.has_disk = !options.directory.empty() || !options.raft.directory.empty(),
-              .abstains = options.raft_members && !options.raft_members->may_vote},
+              .abstains = options.is_guest || (options.raft_members && !options.raft_members->may_vote)},
              [this] { changed(); }) {
     std::ranges::sort(members_);
     members_.erase(std::ranges::unique(members_).begin(), members_.end());
@@ -143,7 +143,7 @@ net::task<> cluster_identity::found() {
     // The report on which all founders agree, and the time at which that will have lasted long enough.
     std::uint64_t agreed = 0;
     net::monotonic_time due = net::no_deadline;
-    while (lists_.latest().number == 0) {
+    while (lists_.latest().number == 0 && !codec::is_guest(lists_.self())) {
         founding_due_.reset();
         const founding_facts now = facts();
         const std::uint64_t report = lists_.host().is_fenced() ? 0 : founding_report(now);
@@ -192,6 +192,9 @@ founding_stage cluster_identity::founding() const {
     if (cluster_id() != 0) {
         return founding_stage::founded;
     }
+    if (codec::is_guest(lists_.self())) {
+        return founding_stage::pending;
+    }
     const founding_verdict verdict = may_found(facts());
     const bool is_alone = !verdict && std::holds_alternative<unfounded::solitude>(verdict.error()) &&
                           lists_.latest().number == 0;
@@ -199,6 +202,9 @@ founding_stage cluster_identity::founding() const {
 }
 
 std::string cluster_identity::describe_founding() const {
+    if (codec::is_guest(lists_.self())) {
+        return "it is a guest that has reached no member";
+    }
     const founding_verdict verdict = may_found(facts());
     return verdict || lists_.latest().number != 0 ? "" : to_string(verdict.error());
 }

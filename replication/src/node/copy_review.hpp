@@ -19,7 +19,7 @@ public:
         : shard_(ordinary), members_(members), list_(members.list()), work_(work), has_past_(has_past) {}
 
     /// True while each tick must call review().
-    [[nodiscard]] bool is_due() const noexcept { return is_due_; }
+    [[nodiscard]] bool is_due() const noexcept { return is_due_ && !codec::is_guest(self().node); }
 
     /// Must be called after the member list has changed.
     void members_changed() { is_due_ = is_due_ || list_.rows().at(self().node).may_lack_writes(); }

@@ -295,7 +295,9 @@ private:
             .memory_max = census.memory_max(),
             .list_number = core_.others().members().number(),
             .members = list_members(),
-            .has_more = true};
+            .has_more = true,
+            .linked_guests = status.guests.linked,
+            .absent_guests = status.guests.absent};
         report_writes(report);
         report_phase(status, report);
         report_disk(status, report);
@@ -573,6 +575,11 @@ net::task<result<>> request_stop(node& asked, net::nanoseconds timeout) {
 result<> stop_result(node& stopped) {
     if (!detail::node_access::impl(stopped).has_lost_writes()) {
         return {};
+    }
+    if (codec::is_guest(stopped.self().node)) {
+        return result<>::unconfirmed(
+            errc::not_durable,
+            "this guest has ended with writes that no majority has confirmed, so they may be lost");
     }
     return result<>::unconfirmed(
         errc::not_durable,

@@ -1,5 +1,7 @@
 #include "node/health_rules.hpp"
 
+#include <phoenix/codec/detail/session_messages.hpp>
+
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -25,6 +27,7 @@ public:
     health_judge(node_id asked, const health_reports& reports) : reports_(reports) {
         health_.cluster = reports.at(asked).cluster;
         health_.asked = asked;
+        health_.guests = {reports.at(asked).linked_guests, reports.at(asked).absent_guests};
         health_.tolerated_failures = std::numeric_limits<std::size_t>::max();
     }
 
@@ -305,7 +308,7 @@ private:
     }
 
     void judge_node(node_id node, const health_report& report) {
-        if (!has(ids_, node) || !known_.at(node).is_elector) {
+        if (!codec::is_guest(node) && (!has(ids_, node) || !known_.at(node).is_elector)) {
             add(degraded, health_area::members, node,
                 fmt::format("node {} is not a member: it has left, or has not joined yet", node));
         }

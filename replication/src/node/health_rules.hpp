@@ -120,6 +120,9 @@ struct health_report {
     std::vector<group_report> groups = {};
     std::vector<keyspace_report> keyspaces = {};
     bool has_more = false;
+    /// On the first page: see node_status::guests.
+    std::uint64_t linked_guests = 0;
+    std::uint64_t absent_guests = 0;
 };
 
 /// By the node that has answered.

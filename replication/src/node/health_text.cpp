@@ -108,16 +108,20 @@ std::string to_string(const cluster_health& health) {
                                    : fmt::format("{}, may {}{}\n", health_phase_name(each.phase),
                                                  each.may_stop() ? "stop" : "not stop: ", each.stop_obstacle);
     }
+    if (health.guests.linked + health.guests.absent > 0) {
+        text += fmt::format("guests: {} linked, {} absent\n", health.guests.linked, health.guests.absent);
+    }
     return text;
 }
 
 std::string to_json(const cluster_health& health) {
-    return fmt::format(R"({{"cluster":{},"asked":{},"level":"{}","summary":{},"tolerated_failures":{},)"
-                       R"("problems":{},"members":{},"groups":{},"keyspaces":{}}})",
-                       health_json::of(health.cluster), health.asked, to_string(health.level),
-                       health_json::of(health.summary), health.tolerated_failures,
-                       health_json::of(health.problems), health_json::of(health.members),
-                       health_json::of(health.groups), health_json::of(health.keyspaces));
+    return fmt::format(
+        R"({{"cluster":{},"asked":{},"level":"{}","summary":{},"tolerated_failures":{},)"
+        R"("problems":{},"members":{},"groups":{},"keyspaces":{},"guests":{{"linked":{},"absent":{}}}}})",
+        health_json::of(health.cluster), health.asked, to_string(health.level),
+        health_json::of(health.summary), health.tolerated_failures, health_json::of(health.problems),
+        health_json::of(health.members), health_json::of(health.groups), health_json::of(health.keyspaces),
+        health.guests.linked, health.guests.absent);
 }
 
 } // namespace phoenix::replication

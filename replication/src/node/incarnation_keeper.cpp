@@ -29,6 +29,11 @@ void incarnation_keeper::hear_of(std::uint64_t highest) {
     if (highest <= self().incarnation || !shard_.guard().is_valid_incarnation(highest)) {
         return;
     }
+    if (codec::is_guest(self().node)) {
+        // Only a member chooses the incarnation of a guest, and has lent this id again.
+        retire();
+        return work_.set();
+    }
     // Despite its lower incarnation, this process may have started after the other one, if its clock was behind.
     const bool is_latest = clocks_.corrected_start(loop_.now()).value_or(0) > highest;
     if ((shard_.progress().has_opened() && !is_latest) || shard_.is_fenced()) {
@@ -72,6 +77,10 @@ void incarnation_keeper::renew_if_due() {
     identity_.set_linked(loop_.now(), !shard_.delta().links().empty());
     if (renewal_due() > loop_.now()) {
         return;
+    }
+    if (codec::is_guest(self().node)) {
+        retire();
+        return work_.set();
     }
     const std::string why =
         identity_.rival() != 0

@@ -27,7 +27,7 @@ public:
           raft::raft_service& voting)
         : loop(owner), options(settings.raft_members.value_or(member_options())),
           bootstrap_delay(settings.bootstrap_delay), identity(own), exchange(own.lists()), groups(voting) {
-        if (options.may_vote) {
+        if (options.may_vote && !settings.is_guest) {
             keeper.emplace(owner, voting, exchange, settings.members);
         }
         identity.on_change([this] {
@@ -51,6 +51,16 @@ public:
     /// Takes a member off the list, once the others have checked that.
     [[nodiscard]] net::task<result<std::uint64_t>> remove(std::shared_ptr<const departure_plan> plan,
                                                           net::monotonic_time deadline);
+
+    /// Rejects on a guest, and on a node that was removed.
+    [[nodiscard]] result<> expect_part_in_list() const {
+        if (codec::is_guest(exchange.self())) {
+            return result<>::rejected(
+                errc::invalid_request,
+                "this node is a guest, which has no part in the member list: ask a member");
+        }
+        return exchange.host().expect_no_ban();
+    }
 
     /// Says what a change waits for.
     [[nodiscard]] std::string diagnose() const;
@@ -108,7 +118,7 @@ net::task<result<std::uint64_t>> member_service::parts::wait(condition is_done, 
 
 net::task<result<std::uint64_t>> member_service::parts::recover(std::optional<codec::list_row> removed,
                                                                 net::monotonic_time deadline) {
-    if (result<> allowed = exchange.host().expect_no_ban(); !allowed) {
+    if (result<> allowed = expect_part_in_list(); !allowed) {
         co_return allowed;
     }
     if (!keeper) {
@@ -206,7 +216,7 @@ net::task<result<std::uint64_t>> member_service::until_joined(net::nanoseconds t
     const auto has_joined = [&with = *parts_]() -> std::optional<result<std::uint64_t>> {
         const codec::raft_member_list& list = with.exchange.current();
         const node_id self = with.exchange.self();
-        if (result<> allowed = with.exchange.host().expect_no_ban(); !allowed) {
+        if (result<> allowed = with.expect_part_in_list(); !allowed) {
             return allowed;
         }
         if (with.exchange.is_leaving()) {
@@ -232,7 +242,7 @@ net::task<result<std::uint64_t>> member_service::until_joined(net::nanoseconds t
 net::task<result<std::uint64_t>> member_service::leave(net::nanoseconds timeout) {
     list_exchange& lists = parts_->exchange;
     const net::monotonic_time deadline = net::later(parts_->loop.now(), timeout);
-    if (result<> allowed = lists.host().expect_no_ban(); !allowed && !lists.has_handed_over()) {
+    if (result<> allowed = parts_->expect_part_in_list(); !allowed && !lists.has_handed_over()) {
         co_return allowed;
     }
     if (!lists.is_leaving() && lists.current().number != 0 && lists.find_need().empty()) {
@@ -291,7 +301,7 @@ net::task<result<std::uint64_t>> member_service::remove(node_id node, departure 
         co_return result<>::rejected(errc::invalid_request,
                                      fmt::format("node {} is running: let it leave, or stop it", node));
     }
-    if (result<> allowed = lists.host().expect_no_ban(); !allowed) {
+    if (result<> allowed = parts_->expect_part_in_list(); !allowed) {
         co_return allowed;
     }
     const departure_plan plan{node, kind, mode};

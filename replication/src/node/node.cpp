@@ -135,15 +135,29 @@ net::endpoint listen_addresses::parse(std::string_view address) {
 
 [[gnu::cold]] void node_options::validate() const {
     constexpr options_check expect("node_options");
-    expect(id > 0, "id", "at least 1");
-    expect(!codec::is_admin_client(id), "id", "at most 2^64 - 3");
+    if (is_guest) {
+        expect(id == 0 || codec::is_guest(id), "id", "0 for a guest");
+        expect(!peers.empty(), "peers", "the address of a member, for a guest");
+        expect(directory.empty(), "directory", "empty for a guest");
+        expect(raft.directory.empty(), "raft.directory", "empty for a guest");
+        expect(!raft_members || raft_members->directory.empty(), "raft_members.directory",
+               "empty for a guest");
+        expect(restore_from.empty(), "restore_from", "empty for a guest");
+        expect(!life.starts_leniently, "life.starts_leniently", "false for a guest");
+    } else {
+        expect(id > 0, "id", "at least 1");
+        expect(id != codec::applicant_node && !codec::is_guest(id), "id",
+               "none of the 201 ids from 9e15 on, which belong to guests");
+        expect(!codec::is_admin_client(id), "id", "at most 2^64 - 3");
+    }
+    expect(guest_absence_max >= std::chrono::seconds(1), "guest_absence_max", "at least 1 s");
     expect(incarnation <= usual_incarnation_max, "incarnation", "at most 4.2e15");
     expect(software.size() <= tuning.delta.frames.text_bytes_max, "software", "at most 1,024 bytes long");
     expect(links.compression <= link_compression::zstd, "links.compression", "a value of link_compression");
     expect(links.compression <= link_compression::none ||
                codec::is_supported(forced_method(links.compression)),
            "links.compression", "a method whose library was found when Phoenix was built");
-    expect(members.empty() || std::ranges::contains(members, id), "members",
+    expect(members.empty() || is_guest || std::ranges::contains(members, id), "members",
            "empty, or to contain this node's id");
     expect(!std::ranges::contains(members, node_id()), "members", "ids above 0");
     // After a start without data, such a node would take itself for the whole cluster, and finalize alone.
@@ -166,7 +180,8 @@ net::endpoint listen_addresses::parse(std::string_view address) {
     expect(tuning.recording_buffer_bytes_max >= 4096, "tuning.recording_buffer_bytes_max", "at least 4 KiB");
     session_options_of(*this).validate();
     delta_options_of(*this).validate();
-    const handshake_options greeting = detail::handshake_of(*this, type_registry(), {id, 1});
+    const handshake_options greeting =
+        detail::handshake_of(*this, type_registry(), {is_guest ? node_id(codec::applicant_node) : id, 1});
     greeting.validate("node_options");
     static_cast<void>(credentials_of(greeting));
     tuning.store.validate();

@@ -47,6 +47,11 @@ namespace {
 
 [[nodiscard]] const node_options& validated(const node_options& options) {
     options.validate();
+    if (options.id == 0) {
+        throw_error(
+            errc::invalid_options,
+            "constructing a guest: expected the options that co_await borrow_identity(options) returns");
+    }
     return options;
 }
 
@@ -101,7 +106,8 @@ namespace {
       admission_({owner, shard_, list_, mesh_, restore_, identity_, has_past_}, options),
       detector_(options.tuning.session.ping_interval), protocols_(owner, options.id),
       memory_(memory_shares_of(options)),
-      upgrades_(owner, list_, shard_, placed_, log_.get(), *this, options.finalizes_upgrades) {
+      upgrades_(owner, list_, shard_, placed_, log_.get(), *this, options.finalizes_upgrades),
+      guests_({owner, shard_, members_, mesh_, *rpc_.service()}, options.guest_absence_max) {
     shard_.objects().set_unread(shard_.has_disk());
     declare_types(formats(), types_);
     formats().on_change([this] {
@@ -196,6 +202,7 @@ void node_impl::members_changed() {
     }
     shard_.members_changed();
     placed_.members_changed();
+    guests_.changed();
     have_targets_changed_ = true;
     work_.set();
 }
@@ -345,6 +352,7 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     children.spawn(self->run_mesh());
     children.spawn(self->upgrades_.run());
     children.spawn(self->restore_.run());
+    children.spawn(self->is_guest() ? self->stay_.run() : self->guests_.run());
     co_await self->stop_requested_.wait();
     co_await self->hand_over();
 }
@@ -362,7 +370,9 @@ net::task<> node_impl::hand_over() {
         parts_.rooms->stop();
     }
     const bool has_left = identity_.lists().has_left();
-    if (!has_left && !bans_.stays_out()) {
+    if (is_guest()) {
+        co_await stay_.hand_over(bans_.stays_out() ? loop_.now() : handover_due);
+    } else if (!has_left && !bans_.stays_out()) {
         co_await shard_.until_handed_over();
     }
     const net::monotonic_time protocols_due = net::later(loop_.now(), std::chrono::seconds(1));
@@ -375,6 +385,9 @@ net::task<> node_impl::hand_over() {
         co_await shard_.ticked().wait_until(due);
         // The tasks that the tick has woken, and the links that write its frames, finish the work.
         co_await net::next_turn();
+    }
+    if (is_guest()) {
+        co_return co_await stay_.return_id();
     }
     if (log_) {
         co_await log_->finish();
@@ -400,7 +413,9 @@ net::task<> node_impl::caught_up() {
 }
 
 net::task<> node_impl::until_directory_read() {
-    if (shard_.objects().is_unread()) {
+    if (is_guest()) {
+        co_await shard_.caught_up();
+    } else if (shard_.objects().is_unread()) {
         co_await reading_ended_.wait();
         shard_.objects().check_read();
     }
@@ -529,6 +544,10 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
         protocols_.link_down(loop_.now(), from);
         work_.set();
         incarnations_.check_reports();
+        if (const auto failure = failure_as<std::system_error>(std::current_exception());
+            failure && failure->code() == errc::banned) {
+            guests_.expel(from.peer().replica, failure->what());
+        }
         throw;
     }
     shard_.frame_received(protocol_host::link_of(from), from.peer().replica, frame.kind());
@@ -607,6 +626,7 @@ void node_impl::session_up(session& added) {
         throw;
     }
     record_peer(added.peer().replica, true, {});
+    guests_.changed();
     work_.set();
 }
 
@@ -615,6 +635,7 @@ void node_impl::session_down(session& gone, const std::string& why) noexcept {
     if (!gone.peer().is_admin_client()) {
         record_peer(gone.peer().replica, false, why);
         detector_.link_down(loop_.now(), gone.peer().replica);
+        guests_.changed();
     }
     shard_.life().link_down(protocol_host::link_of(gone));
     protocols_.link_down(loop_.now(), gone);
@@ -636,6 +657,29 @@ std::uint64_t node_impl::kept_time() const {
 
 // --- The cluster and its members.
 
+void node_impl::mismatched(const greeting& met, const std::string& address) {
+    if (is_guest()) {
+        stay_.mismatched(met, address);
+    }
+    if (admission_.mismatched(met, address) || is_guest()) {
+        work_.set();
+    }
+}
+
+std::shared_ptr<void> node_impl::introduce(node_id node, std::uint64_t theirs, codec::welcome& greeting) {
+    // Until it has loaded, this node may lack the bans and the closings by which it would judge the guest's data.
+    if (codec::is_guest(node) && !(shard_.progress().has_opened() && cluster_id() != 0)) {
+        throw handshake_refused(close_reason::replaced,
+                                fmt::format("node {} takes no guests until it has loaded", self().node));
+    }
+    if (theirs == 0) {
+        // A newcomer would take the closings of this node for the latest ones, and keep the names of its early writes.
+        bans_.expect_inside();
+    }
+    early_.describe(greeting);
+    return identity_.introduce(node, theirs, greeting);
+}
+
 net::task<> node_impl::join_cluster(const session_peer* peer) {
     restore_.admit(*peer); // a node that restores a backup must not take the id of a cluster that refuses it
     // Another newcomer may have brought this node's early writes along, before the members removed this very copy.
@@ -643,7 +687,9 @@ net::task<> node_impl::join_cluster(const session_peer* peer) {
         peer->receiver_first_incarnation == first && peer->receiver_ban >= first) {
         list_.closings().meet(self());
     }
-    early_.hear(*peer);
+    if (!is_guest()) {
+        early_.hear(*peer);
+    }
     co_await identity_.join(peer);
     if (peer->cluster_id != 0) {
         co_await early_.move_above_closed();
@@ -773,6 +819,7 @@ node_status node_impl::status(status_scope scope) const {
     now.upgrades = upgrades_.status();
     protocols_.add_status(now);
     sum_up(shard_, now.convergence);
+    add_guest_counts(now, scope, list_, mesh_);
     return now;
 }
 

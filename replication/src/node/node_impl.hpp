@@ -22,6 +22,8 @@
 #include "node/departure_check.hpp"
 #include "node/directory_stamp.hpp"
 #include "node/early_writes.hpp"
+#include "node/guest_registry.hpp"
+#include "node/guest_stay.hpp"
 #include "node/incarnation_keeper.hpp"
 #include "node/link_admission.hpp"
 #include "node/memory_shares.hpp"
@@ -98,7 +100,9 @@ public:
     }
 
     /// See stop_result() in health.hpp.
-    [[nodiscard]] bool has_lost_writes() const noexcept { return has_lost_writes_; }
+    [[nodiscard]] bool has_lost_writes() const noexcept {
+        return has_lost_writes_ || stay_.has_lost_writes();
+    }
 
     /// Applies a new memory limit. `options` must be a result of with_memory_shares().
     void set_memory_shares(const node_options& options);
@@ -169,6 +173,8 @@ public:
 private:
     [[nodiscard]] const crdt::replica_id& self() const noexcept { return shard_.self(); }
 
+    [[nodiscard]] bool is_guest() const noexcept { return codec::is_guest(self().node); }
+
     void add_optional_parts(const node_options& options);
 
     /// Restores the node's data from disk.
@@ -226,20 +232,12 @@ private:
 
     void fenced(std::uint64_t highest) override { incarnations_.hear_of(highest); }
 
-    void mismatched(const greeting& met, const std::string& address) override {
-        if (admission_.mismatched(met, address)) {
-            work_.set();
-        }
-    }
+    void mismatched(const greeting& met, const std::string& address) override;
 
     [[nodiscard]] std::uint64_t cluster_id() const override { return identity_.cluster_id(); }
 
     [[nodiscard]] std::shared_ptr<void> introduce(node_id node, std::uint64_t theirs,
-                                                  codec::welcome& greeting) override {
-        early_.describe(greeting);
-        return identity_.introduce(node, theirs, greeting);
-    }
-
+                                                  codec::welcome& greeting) override;
     [[nodiscard]] net::task<> join_cluster(const session_peer* peer) override;
 
     [[nodiscard]] std::uint64_t kept_time() const override;
@@ -334,6 +332,11 @@ private:
 
     [[nodiscard]] bool may_open() override { return restore_.may_open(shard_); }
 
+    void loaded() override {
+        have_targets_changed_ = true;
+        guests_.changed();
+    }
+
     [[nodiscard]] bool has_unsent_frames() const noexcept override { return protocols_.has_unsent(); }
 
     void record_peer(const crdt::replica_id& peer, bool is_up, const std::string& reason) noexcept;
@@ -407,6 +410,8 @@ private:
     copy_review review_{shard_, members_, work_, has_past_};
     ban_keeper bans_{{loop_, shard_, members_, mesh_, incarnations_, departures_,
                       [this] { return identity_.lists().has_handed_over(); }}};
+    guest_registry guests_;
+    guest_stay stay_{loop_, shard_, incarnations_, *rpc_.service()};
     bool has_rollback_mark_ = false;
     /// Set once the list from the disk is adopted, or there is none.
     net::event has_read_list_;

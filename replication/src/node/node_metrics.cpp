@@ -43,6 +43,9 @@ using telemetry::metric_writer;
     peers.add({{"state", "linked"}}, status.peer_counts.linked);
     peers.add({{"state", "unlinked"}}, status.peer_counts.unlinked);
     peers.add({{"state", "former"}}, status.peer_counts.former);
+    auto guests = out.gauge("phoenix_guests", "Guests that have an id, by their link to this node.");
+    guests.add({{"state", "linked"}}, status.guests.linked);
+    guests.add({{"state", "absent"}}, status.guests.absent);
     out.gauge("phoenix_refused_nodes", "Nodes whose last incoming connection was refused by either side.")
         .add(status.refusals.size());
     const mesh_counters& counted = status.sessions;

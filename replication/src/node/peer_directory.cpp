@@ -15,12 +15,18 @@ const std::vector<target_status>& peer_directory::targets() const {
 }
 
 void peer_directory::update_routes(bool stays_out) {
-    members_.merge(
-        {.node = self().node, .incarnation = self().incarnation, .address = mesh_.address().value_or("")});
+    // Guests dial the members, and each other once they have loaded. So a paused guest holds up no other's start.
+    const bool is_guest = codec::is_guest(self().node);
+    const bool has_opened = shard_.progress().has_opened();
+    members_.merge({.node = self().node,
+                    .incarnation = self().incarnation,
+                    .address = !is_guest || has_opened ? mesh_.address().value_or("") : ""});
     std::map<node_id, std::string> addresses;
     for (const auto& [node, row] : list_.rows()) {
-        if (node != self().node && list_.is_known(node) && !row.is_banned() && !stays_out) {
-            addresses.emplace_hint(addresses.end(), node, row.address);
+        if (node != self().node && list_.is_known(node) && !row.is_banned() && !stays_out &&
+            (has_opened || !codec::is_guest(node))) {
+            addresses.emplace_hint(addresses.end(), node,
+                                   is_guest || !codec::is_guest(node) ? row.address : "");
         }
     }
     mesh_.set_members(addresses);

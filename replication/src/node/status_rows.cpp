@@ -112,7 +112,11 @@ std::vector<link_status> link_rows(net::monotonic_time now, const replicator& de
     std::vector<const known_peer*> unlinked;
     const auto add = [&](const known_peer& known) {
         const node_id id = known.replica.node;
-        if (sessions.find(id) != nullptr) {
+        if (codec::is_guest(id)) {
+            if (scope == status_scope::full && members.is_known(id)) {
+                listed.push_back(&known);
+            }
+        } else if (sessions.find(id) != nullptr) {
             ++status.peer_counts.linked;
             listed.push_back(&known);
         } else if (members.is_known(id)) {
@@ -153,6 +157,21 @@ std::vector<link_status> link_rows(net::monotonic_time now, const replicator& de
     }
     if (scope == status_scope::full) {
         count_batches_behind(status.peers, delta.joined());
+    }
+}
+
+[[gnu::cold]] void add_guest_counts(node_status& status, status_scope scope, const member_list& members,
+                                    const mesh& sessions) {
+    for (const crdt::replica_id& guest : members.guests()) {
+        const bool is_linked = guest.node == members.self() || sessions.find(guest.node) != nullptr;
+        ++(is_linked ? status.guests.linked : status.guests.absent);
+    }
+    if (scope == status_scope::brief) {
+        const auto leads_to_guest = [](const auto& row) {
+            return codec::is_guest(row.peer.node);
+        };
+        std::erase_if(status.links, leads_to_guest);
+        std::erase_if(status.convergence.peers, leads_to_guest);
     }
 }
 

@@ -25,6 +25,10 @@ namespace phoenix::replication::detail {
 void add_peer_rows(node_status& status, status_scope scope, net::monotonic_time now, const replicator& delta,
                    const mesh& sessions, const failure_detector& detector);
 
+/// Sets node_status::guests. Takes the rows of guests out of a brief status.
+void add_guest_counts(node_status& status, status_scope scope, const member_list& members,
+                      const mesh& sessions);
+
 /// Returns the addresses at which a peer is expected but not linked, with the reasons; empty if there are none.
 [[nodiscard]] std::string describe_missing(const std::vector<target_status>& targets);
 

@@ -167,13 +167,17 @@ bool upgrade_coordinator::knows(node_id node, const format_declaration& declared
 }
 
 std::vector<upgrade_status> upgrade_coordinator::status() const {
+    std::vector<node_id> nodes = shard_.others().all_nodes();
+    for (const crdt::replica_id& guest : members_.guests()) {
+        nodes.push_back(guest.node);
+    }
     std::vector<upgrade_status> all;
     for (const auto& [name, declared] : formats_.declared()) {
         if (!declared.previous_shape) {
             continue;
         }
         upgrade_status upgrade{name, declared.version, !formats_.is_pending(name)};
-        for (const node_id node : shard_.others().all_nodes()) {
+        for (const node_id node : nodes) {
             const bool is_converting =
                 members_.has_mark(node, format_mark::converts(name, declared.version)) &&
                 !members_.has_mark(node, format_mark::converted(name, declared.version));

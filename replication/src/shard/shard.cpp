@@ -51,6 +51,9 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
     // The host of a placed shard has evidence of its own.
     life_.set_has_data(!members_.list().is_cluster());
     objects_.add_observer(*this);
+    if (!may_write()) {
+        objects_.freeze(errc::not_ready);
+    }
 }
 
 shard::~shard() {
@@ -319,6 +322,13 @@ std::string shard::loading_obstacle() const {
     if (std::string found = conflict(); !found.empty() || obstacle == nullptr) {
         return found;
     }
+    if (const auto* const wait = std::get_if<awaited::majority>(obstacle)) {
+        const std::string missing = host_.missing_peers();
+        return fmt::format(
+            "it is a guest, and needs the data of a majority of the members: it reaches {} of {}{}",
+            wait->heard.sources, wait->heard.members,
+            missing.empty() ? "" : ", and has no link to " + missing);
+    }
     if (std::holds_alternative<awaited::founding>(*obstacle)) {
         const std::string why = host_.describe_founding();
         return why.empty() ? why : "it belongs to no cluster yet, and " + why;
@@ -354,6 +364,9 @@ void shard::loaded(const loading_gaps& gaps) {
         // A repair can leave changes whose batches are lost. Until they are published, the copy passes no barrier, and
         // so confirms no write. It has heard the other copies by now, and still waits for batches that they have.
         delta_.rejoin().uncovered().stop_waiting(loop_.now());
+    }
+    if (codec::is_guest(self().node) && may_write()) {
+        objects_.thaw();
     }
     has_loaded_.set();
     host_.loaded();

@@ -324,8 +324,10 @@ private:
 
     [[nodiscard]] bool is_collection_paused() const noexcept;
 
+    /// Closings rely on a guest having loaded before it writes (shard/gc/closings.hpp).
     [[nodiscard]] bool may_write() const noexcept {
-        return !is_fenced_ && !refuses_writes_ && !is_stopping();
+        return !is_fenced_ && !refuses_writes_ && !is_stopping() &&
+               (!codec::is_guest(self().node) || progress().has_opened());
     }
 
     /// Asserts the invariants that hold after each tick.

@@ -19,13 +19,15 @@ node_thread::node_thread(const node_options& options, thread_options thread)
     : node_thread(type_registry().with_opened_types(), options, std::move(thread)) {}
 
 node_thread::node_thread(type_registry types, const node_options& options, thread_options thread)
-    : node_thread(std::move(thread),
-                  [&](net::loop& loop) { return std::make_unique<node>(loop, std::move(types), options); }) {}
+    : node_thread(std::move(thread), options, [&](net::loop& loop, const node_options& complete) {
+          return std::make_unique<node>(loop, std::move(types), complete);
+      }) {}
 
-node_thread::node_thread(thread_options thread,
-                         const std::function<std::unique_ptr<node>(net::loop&)>& make_node)
+node_thread::node_thread(thread_options thread, const node_options& options, const node_factory& make_node)
     : host_((thread.validate(), std::make_shared<detail::thread_host>(std::move(thread)))) {
-    host_->start(make_node);
+    host_->start([&](net::loop& loop) {
+        return make_node(loop, options.is_guest ? loop.run(borrow_identity(options)) : options);
+    });
 }
 
 // Callbacks may use this object until the thread has ended.

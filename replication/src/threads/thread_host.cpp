@@ -218,7 +218,11 @@ net::task<> thread_host::until_idle_stop() {
         co_await net::sleep_for(handover_pause);
     }
     if (queue_.size() > 0 || !increments_.empty()) {
-        co_await net::sleep_until(net::no_deadline);
+        // A directory is read in the end, but a guest may never reach the members.
+        const bool is_guest = node_->admin().options().is_guest;
+        const net::monotonic_time limit =
+            is_guest ? net::later(loop_->now(), options_.stop_grace) : net::no_deadline;
+        co_await net::sleep_until(limit);
     }
 }
 

@@ -170,6 +170,9 @@ handshake::reaction handshake::take_hello(const codec::frame& frame) {
 }
 
 std::string handshake::describe(node_id node) {
+    if (node == codec::applicant_node) {
+        return "the new guest";
+    }
     if (node == codec::client_node) {
         return "the client";
     }
@@ -204,7 +207,7 @@ handshake::reaction handshake::take_proof(const codec::frame& frame) {
     if (at_.terms_for && !peer_.is_admin_client()) {
         terms_ = at_.terms_for(peer_.replica.node);
     }
-    if (at_.formats && peer_.replica.node != codec::admin_node) {
+    if (at_.formats && (!peer_.is_admin_client() || peer_.replica.node == codec::client_node)) {
         formats_ = at_.formats();
     }
     std::vector<codec::frame> answers;
@@ -229,7 +232,8 @@ std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
     check_admission(theirs);
     peer_.software = std::move(theirs.software);
     peer_.features = theirs.features;
-    peer_.first_incarnation = theirs.terms.first_incarnation;
+    peer_.first_incarnation =
+        codec::is_guest(peer_.replica.node) ? peer_.replica.incarnation : theirs.terms.first_incarnation;
     peer_.receiver_ban =
         theirs.terms.has(codec::admission_terms::has_receiver_ban) ? theirs.terms.receiver_ban : 0;
     peer_.has_former_cluster = theirs.terms.has(codec::admission_terms::has_former_cluster);

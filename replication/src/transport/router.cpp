@@ -119,7 +119,10 @@ net::task<> router::keep_direct(member_ptr peer) {
         if (state_.loop.now() - began >= options.longest_pause) {
             pauses.reset();
         }
-        co_await net::sleep_for(spaced(pauses.next()));
+        // Members dial no guests, so one that returns must be found soon.
+        const bool is_sole_dialer = codec::is_guest(state_.who.self.node) && !codec::is_guest(peer->node);
+        const net::nanoseconds pause = is_sole_dialer ? pauses.next() : spaced(pauses.next());
+        co_await net::sleep_for(pause);
         if (!is_due() || std::ranges::any_of(seeds_.status(), is_dialled)) {
             continue;
         }
@@ -202,7 +205,7 @@ void router::probe(member& target) {
         next = next == members_.end() ? members_.begin() : next;
         session* const link = neighbour(next->first);
         if (link != nullptr && link->routes() && next->first != target.node && !link->is_silent() &&
-            !target.tried.contains(next->first)) {
+            !target.tried.contains(next->first) && !codec::is_guest(next->first)) {
             link->send(frame);
             target.last_asked = next->first;
             ++sent;

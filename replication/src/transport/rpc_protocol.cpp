@@ -47,6 +47,9 @@ static_assert(static_cast<int>(outcome::rejected) == static_cast<int>(codec::rpc
     if (node == codec::admin_node) {
         return {rpc_callers::admin_clients, "admin clients"};
     }
+    if (node == codec::applicant_node) {
+        return {rpc_callers::applicants, "applicants"};
+    }
     return {rpc_callers::members, "members"};
 }
 

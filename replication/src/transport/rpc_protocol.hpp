@@ -36,7 +36,7 @@ inline constexpr link_id own_link{~std::uint64_t{0}};
 inline constexpr net::nanoseconds no_timeout = net::nanoseconds::max();
 
 /// A set of the kinds of peers, such as `rpc_callers::members | rpc_callers::clients`.
-enum class rpc_callers : std::uint8_t { members = 1, clients = 2, admin_clients = 4 };
+enum class rpc_callers : std::uint8_t { members = 1, clients = 2, admin_clients = 4, applicants = 8 };
 
 [[nodiscard]] constexpr rpc_callers operator|(rpc_callers one, rpc_callers other) noexcept {
     return static_cast<rpc_callers>(static_cast<unsigned>(one) | static_cast<unsigned>(other));

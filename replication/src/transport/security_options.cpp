@@ -46,6 +46,9 @@ std::string certified_name(std::string_view cluster, node_id node) {
             name += fmt::format("%{:02X}", static_cast<unsigned char>(each));
         }
     }
+    if (node == codec::applicant_node || codec::is_guest(node)) {
+        return name + "/guest";
+    }
     if (node == codec::client_node) {
         return name + "/client";
     }

@@ -262,9 +262,12 @@ void session_host::log_end(const session& gone, const std::exception_ptr& end, b
     const auto closed = failure_as<session_closed>(end);
     const bool is_usual =
         gone.peer().is_admin_client() || (closed && closed->reason() == close_reason::replaced);
-    const net::log_level level = is_alarming(end) ? net::log_level::warning
-                                 : is_usual       ? net::log_level::debug
-                                                  : net::log_level::info;
+    // A guest that stops is banned, too. One that is removed against its will has a message of its own.
+    const bool has_guest = codec::is_guest(gone.peer().replica.node) || codec::is_guest(state_.who.self.node);
+    const bool is_guest_gone = has_guest && closed && closed->reason() == close_reason::banned;
+    const net::log_level level = is_alarming(end) && !is_guest_gone ? net::log_level::warning
+                                 : is_usual                         ? net::log_level::debug
+                                                                    : net::log_level::info;
     state_.loop.log(level, session_component, "link_down", who + " ended: " + why,
                     {{"node", state_.who.self.node},
                      {"peer", gone.peer().replica.node},

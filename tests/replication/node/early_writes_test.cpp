@@ -136,6 +136,21 @@ BOOST_FIXTURE_TEST_CASE(a_removed_newcomer_does_not_bring_its_early_writes_again
     BOOST_TEST(at(1)->open<crdt::grow_counter>("hits")->value() == 6U);
 }
 
+BOOST_FIXTURE_TEST_CASE(a_node_that_has_left_does_not_introduce_a_newcomer, closed_cluster) {
+    BOOST_TEST_REQUIRE(await(at(4), at(4)->admin().members()->leave()).reason == "");
+    // Node 4 never hears of the closing that ends this incarnation.
+    restart(at(5), net::sim::ending::stopped);
+    world.run_for(60s);
+    restart(at(5), net::sim::ending::stopped);
+    world.run_for(30s);
+    partition({4, 5});
+    write_early(at(5), -60s);
+    heal();
+    world.run_for(40s);
+    BOOST_TEST(at(5)->admin().loading_obstacle() == "");
+    BOOST_TEST(at(1)->open<crdt::grow_counter>("hits")->value() == 6U);
+}
+
 BOOST_FIXTURE_TEST_CASE(a_directory_under_another_node_id_keeps_its_names, closed_cluster) {
     at(5).options.directory = "/data";
     restart(at(5), net::sim::ending::stopped);

@@ -60,8 +60,8 @@ struct daemon_options {
 
 /// Runs a daemon on this thread until SIGINT or SIGTERM, and returns the exit status: 0 after an orderly stop, 1 after a
 /// failure, 2 for invalid options, and 3 if a stop or a failure leaves writes that no disk and no peer has
-/// (stop_result() in health.hpp). Logs each reason in one line. SIGUSR1 logs the loop's tasks; SIGHUP and SIGPIPE are
-/// ignored.
+/// (stop_result() in health.hpp). A guest that the members have removed returns 3 if it had unconfirmed writes, and
+/// otherwise 4. Logs each reason in one line. SIGUSR1 logs the loop's tasks; SIGHUP and SIGPIPE are ignored.
 /// Call it before the program fills any CRDT, since it seeds the hash function (crdt/strings.hpp).
 ///
 /// `work` runs beside node::run(). Open Raft groups and keyspaces before its first co_await, so that the daemon is not

@@ -115,6 +115,8 @@ struct cluster_health {
     std::vector<member> members = {};
     std::vector<group> groups = {};
     std::vector<keyspace> keyspaces = {};
+    /// As the asked node sees them. They have no part in the verdict.
+    guest_counts guests = {};
 };
 
 /// Gathers the members' reports, and judges them. A member that has not answered within `timeout` is a problem, and
@@ -138,7 +140,7 @@ struct cluster_health {
 /// Call this once node::run() has ended after a stop. The result is `unconfirmed`, with errc::not_durable, if the node had
 /// writes that are neither on its disk, nor known to be at a peer that goes on. Data that is meant to vanish does not
 /// count: that of caches, of a cluster of one node without a disk, and of a cluster without disks that stops as a
-/// whole.
+/// whole. For a guest, also one that was removed, the question is whether a majority has confirmed its own writes.
 [[nodiscard]] result<> stop_result(node& stopped);
 
 /// Each of these returns the enumerator's name.

@@ -56,6 +56,8 @@ namespace phoenix::replication {
 
 // --- Admin clients.
 
+class command_link;
+
 struct admin_options {
     /// Name and secret of the node's cluster.
     std::string cluster;
@@ -105,15 +107,7 @@ public:
     [[nodiscard]] net::task<codec::frame> ask(codec::frame question, codec::frame_kind expected);
 
 private:
-    struct connection;
-
-    /// Answers a ping, and throws at the end of the connection.
-    [[nodiscard]] net::task<codec::frame> next_frame();
-    [[nodiscard]] net::task<codec::frame> next_answer(codec::frame_kind expected);
-    [[nodiscard]] net::task<> take_output(const codec::frame& request, const output_handler& output);
-    [[nodiscard]] net::task<> keep_alive();
-
-    std::unique_ptr<connection> connection_;
+    std::unique_ptr<command_link> link_;
 };
 
 // --- The comparison of two nodes.

@@ -104,9 +104,20 @@ enum class status_scope : std::uint8_t {
     full,
     /// Stays small if the cluster has had thousands of nodes. It leaves out the version vectors and
     /// peer_status::batches_behind. `peers` has the linked nodes, and a limited number of the other members: first
-    /// those whose links ended most recently, then those that started most recently.
+    /// those whose links ended most recently, then those that started most recently. Guests are only counted.
     brief,
 };
+
+/// Returns `options` with an id and an incarnation that a member has lent, or unchanged if they are not those of a guest.
+///
+///   node guest(loop, co_await borrow_identity({.cluster = "tea", .secret = secret, .peers = {address}, .is_guest = true}));
+///
+/// The result is good for one node. Unless `listen` or `address` is set, that node listens for other guests on the
+/// interface that leads to the member. node_thread and run_daemon() call this function by themselves. Throws
+/// errc::unavailable if no member with a majority has answered in time, errc::refused if all refuse this process,
+/// errc::limit_exceeded if the cluster has 200 guests, and like node_options::validate().
+[[nodiscard]] net::task<node_options> borrow_identity(node_options options,
+                                                      net::nanoseconds timeout = std::chrono::minutes(1));
 
 class node {
 public:
@@ -133,13 +144,15 @@ public:
     /// object throws errc::stopping, and run() waits at most node_options::life.handover_max for a peer to take over
     /// everything that this node has. Throws std::system_error if a listener fails, or if the data in
     /// node_options::directory cannot be used. Also runs all services, and throws their errors, such as
-    /// errc::not_durable if the disk of the Raft groups fails. Call once.
+    /// errc::not_durable if the disk of the Raft groups fails. Throws errc::banned on a guest that the members have
+    /// removed; stop_result() then says whether it had unconfirmed writes. Call once.
     [[nodiscard]] net::task<> run();
 
     /// Waits until run() has read node_options::directory, which needs no peer. Returns at once without a directory.
     /// Before that, the objects may be older than the disk. So their functions, stamp() and token() throw
     /// errc::not_ready, subscribers get no events, and list(), reach() and the barriers wait within their timeouts.
-    /// Throws errc::stopping if the node stops first.
+    /// A guest takes no writes until it has loaded, so it waits like caught_up(). Throws errc::stopping if the node
+    /// stops first.
     [[nodiscard]] net::task<> until_directory_read();
 
     /// True until this node has caught up or is stopped. Once the directory is read, objects can be changed during this

@@ -81,15 +81,17 @@ class node_thread {
 public:
     /// Each constructor starts the thread, and returns once the node exists. It throws the exceptions of the matching
     /// constructor of `node`, of net::loop, and of thread_options::before_run. The thread blocks all signals. Calls,
-    /// writes and views begin once the node has read its directory.
+    /// writes and views begin once the node has read its directory, or on a guest, once it has loaded. For a guest, the
+    /// constructor first waits for borrow_identity(), and throws its errors.
     explicit node_thread(const node_options& options, thread_options thread = {});
     node_thread(type_registry types, const node_options& options, thread_options thread = {});
 
     /// A template, so that only programs with agents need their library.
     template <std::same_as<agents::schema> Schema>
     node_thread(const node_options& options, const Schema& schema, thread_options thread = {})
-        : node_thread(std::move(thread),
-                      [&](net::loop& loop) { return std::make_unique<node>(loop, options, schema); }) {}
+        : node_thread(std::move(thread), options, [&](net::loop& loop, const node_options& complete) {
+              return std::make_unique<node>(loop, complete, schema);
+          }) {}
 
     node_thread(const node_thread&) = delete;
     node_thread& operator=(const node_thread&) = delete;
@@ -349,7 +351,9 @@ public:
     result<> flush(const call_options& options = std::chrono::seconds(30));
 
 private:
-    node_thread(thread_options thread, const std::function<std::unique_ptr<node>(net::loop&)>& make_node);
+    using node_factory = std::function<std::unique_ptr<node>(net::loop&, const node_options&)>;
+
+    node_thread(thread_options thread, const node_options& options, const node_factory& make_node);
 
     [[nodiscard]] static std::int64_t checked_amount(const char* call, std::int64_t amount) {
         return amount >= 0 ? amount : static_cast<std::int64_t>(crdt::detail::unsigned_amount(call, amount));

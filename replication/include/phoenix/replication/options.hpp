@@ -123,9 +123,9 @@ struct security_options {
     void validate(const char* owner = "node_options") const;
 };
 
-/// Returns the URI that the certificate of a node needs: "phoenix://CLUSTER/node/ID", or "phoenix://CLUSTER/admin"
-/// for codec::admin_node, or "phoenix://CLUSTER/client" for codec::client_node. All bytes of the cluster's name but
-/// letters, digits and "-._~" are percent-encoded.
+/// Returns the URI that the certificate of a node needs: "phoenix://CLUSTER/node/ID". It ends in "/guest" for all
+/// guests, in "/admin" for codec::admin_node, and in "/client" for codec::client_node. All bytes of the cluster's name
+/// but letters, digits and "-._~" are percent-encoded.
 [[nodiscard]] std::string certified_name(std::string_view cluster, node_id node);
 
 // --- Objects.
@@ -327,7 +327,8 @@ struct recording_options {
 struct node_options {
     // Identity and peers.
 
-    /// Id of this node, unique in the cluster; 1 to 2^64 - 3.
+    /// Id of this node, unique in the cluster: 1 to 2^64 - 3, except for the 201 ids from 9e15 on, which belong to
+    /// guests. Leave it 0 for a guest.
     node_id id = {};
     /// Must increase with each start of the node; at most 4.2e15. The value 0 selects the wall-clock time, in
     /// microseconds since 1970.
@@ -351,6 +352,11 @@ struct node_options {
     /// addresses of a name are dialled, so one name can stand for all nodes. List all other nodes, since a starting
     /// node waits only for the peers in its list. All nodes may have the same list: a node ignores its own addresses.
     std::vector<std::string> peers = {};
+    /// Makes this node a guest: a process without an id or a directory, which never becomes a member
+    /// (docs/guides/guests.md). It needs only `cluster`, `secret`, and the address of one member in `peers`.
+    bool is_guest = false;
+    /// On a member: the time after which it removes a guest to which no member has had a link.
+    net::nanoseconds guest_absence_max = std::chrono::minutes(10);
     /// The founders of the cluster, this node included. If the list is not empty, no other node becomes a member while this
     /// node leads the member list. Taking an id out of it removes no member.
     std::vector<node_id> members = {};

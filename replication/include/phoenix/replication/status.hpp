@@ -503,6 +503,13 @@ struct peer_counts {
     std::size_t former = 0;
 };
 
+/// The guests that have an id, including the node that counts if it is one.
+struct guest_counts {
+    std::size_t linked = 0;
+    /// Those without a link to that node: they are starting, cut off or paused, or have crashed.
+    std::size_t absent = 0;
+};
+
 struct buffer_status {
     /// The limit and the present size, in bytes.
     std::size_t share = 0;
@@ -599,6 +606,8 @@ struct node_status {
     /// One row for each known node except this one, sorted by id.
     std::vector<peer_status> peers;
     replication::peer_counts peer_counts;
+    /// `peer_counts` leaves the guests out.
+    guest_counts guests;
     std::vector<target_status> targets;
     /// The latest refused connection of each node, whichever side refused it. Removed once that node is linked.
     std::vector<refusal_status> refusals;

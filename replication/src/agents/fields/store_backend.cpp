@@ -1,5 +1,7 @@
 #include "agents/fields/store_backend.hpp"
 
+#include <phoenix/codec/detail/session_messages.hpp>
+
 #include "agents/fields/cell_operations.hpp"
 
 #include <fmt/format.h>
@@ -29,8 +31,12 @@ consistency_level store_backend::promised_level() const noexcept {
     if (rules.durability() == durability_level::replicated) {
         return consistency_level::nodes(rules.factor()).durable();
     }
-    return rules.durability() == durability_level::disk ? consistency_level::local.durable()
-                                                        : consistency_level::local;
+    if (rules.durability() != durability_level::disk) {
+        return consistency_level::local;
+    }
+    // A guest has its own copy of such a field, but no disk.
+    const bool needs_member = rules.is_on_all_nodes() && codec::is_guest(context_.store.self().node);
+    return (needs_member ? consistency_level::nodes(1) : consistency_level::local).durable();
 }
 
 bool store_backend::apply(field_operation& change, write_time time, bool is_awaited) {

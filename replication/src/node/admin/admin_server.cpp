@@ -76,6 +76,7 @@ private:
     [[nodiscard]] net::task<admin_reply> leave();
     [[nodiscard]] net::task<result<>> remove_member(members_command command);
     void print_members();
+    void print_guests(bool has_details);
     /// Returns `name`, or all groups but the member list if it is empty. Throws if there is none.
     [[nodiscard]] std::vector<std::string> groups_named(const std::string& name) const;
     [[nodiscard]] std::string only_group(const std::string& name) const;
@@ -103,8 +104,9 @@ net::task<admin_reply> admin_call::run(stop_command /*command*/) {
 net::task<admin_reply> admin_call::run(members_command command) {
     using verb = members_command::verb;
     result<> done;
-    if (command.action == verb::list) {
+    if (command.action == verb::list || command.action == verb::list_guests) {
         print_members();
+        print_guests(command.action == verb::list_guests);
     } else if (command.action == verb::bootstrap) {
         done = co_await services_.members().bootstrap();
     } else if (command.action == verb::leave) {
@@ -162,6 +164,22 @@ void admin_call::print_members() {
     }
     if (list.number != 0 && list.voters.empty()) {
         out_.add("the asked node does not know the voters: ask one of them\n");
+    }
+}
+
+void admin_call::print_guests(bool has_details) {
+    const guest_counts guests = node_.status(status_scope::brief).guests;
+    if (has_details || guests.linked + guests.absent > 0) {
+        out_.add(fmt::format("guests: {} linked, {} absent\n", guests.linked, guests.absent));
+    }
+    const member_list& known = services_.core().others().members();
+    for (const crdt::replica_id& each : has_details ? known.guests() : std::vector<crdt::replica_id>()) {
+        const session* const link = services_.core().sessions().find(each.node);
+        const std::string& address = known.rows().at(each.node).address;
+        out_.add(fmt::format("guest {}{}: {}\n", each.node, address.empty() ? "" : " at " + address,
+                             each == node_.self() ? "asked"
+                             : link != nullptr    ? "linked, " + link->peer().software
+                                                  : "absent"));
     }
 }
 

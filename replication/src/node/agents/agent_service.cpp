@@ -22,7 +22,8 @@ void check_policies(net::loop& loop, const agents::schema& declared, const node_
         const agents::policy& rules = field->declared;
         const std::string start =
             fmt::format("the field {} has the policy \"{}\", ", field->name, to_string(rules));
-        if (rules.durability() != agents::durability_level::memory && options.directory.empty()) {
+        if (rules.durability() != agents::durability_level::memory && options.directory.empty() &&
+            !options.is_guest) {
             throw_error(errc::invalid_options, start + "which needs a disk: set node_options::directory");
         }
         // The formats are stored with the objects. Without them, a later release could misread the group's fields.

@@ -22,10 +22,10 @@ net::task<> cluster_view::until_tick() {
     co_await has_ticked_.wait();
 }
 
-std::vector<node_id> cluster_view::linked_hosts() const {
+std::vector<node_id> cluster_view::linked_hosts(bool with_guests) const {
     std::vector<node_id> nodes;
     for (const auto& [link, peer] : links_) {
-        if (peer.has_groups) {
+        if (peer.has_groups && (with_guests || !codec::is_guest(peer.node))) {
             nodes.push_back(peer.node);
         }
     }
@@ -33,7 +33,10 @@ std::vector<node_id> cluster_view::linked_hosts() const {
 }
 
 bool cluster_view::is_former(node_id node) const noexcept {
-    return others_->knows_members() && !others_->members().is_member(node);
+    const member_list& known = others_->members();
+    const bool stays =
+        codec::is_guest(node) ? known.rows().contains(node) && known.is_known(node) : known.is_member(node);
+    return others_->knows_members() && !stays;
 }
 
 std::optional<std::uint64_t> cluster_view::zone_of(node_id node) const {

@@ -47,7 +47,7 @@ public:
     // --- Queries.
 
     /// Returns the linked nodes that can take part in Raft groups.
-    [[nodiscard]] std::vector<node_id> linked_hosts() const;
+    [[nodiscard]] std::vector<node_id> linked_hosts(bool with_guests = false) const;
 
     /// Waits for the next tick. Call this before the functions below: a node ticks only once it has read its disk.
     [[nodiscard]] net::task<> until_tick();
@@ -55,7 +55,7 @@ public:
     /// The members, ascending; none until the cluster is founded.
     [[nodiscard]] std::vector<node_id> members() const;
 
-    /// True if the cluster is founded, and a node is no member.
+    /// True if the cluster is founded, and a node is neither a member nor a known guest.
     [[nodiscard]] bool is_former(node_id node) const noexcept;
 
     /// Returns codec::member_zone::id, or nothing until the node's own row has arrived.

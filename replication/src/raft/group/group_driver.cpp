@@ -76,7 +76,7 @@ void group_driver::receive(const message& received, std::uint64_t cluster_id) {
 
 net::task<> group_driver::start_empty() {
     const net::semaphore::permit permit = co_await store_.until_idle();
-    for (const node_id node : group_.context().cluster.linked_hosts()) {
+    for (const node_id node : group_.context().cluster.linked_hosts(true)) {
         sender_.reset_peer(node);
     }
     // The transfers report their ends to the old state.

@@ -1,5 +1,6 @@
 #include "raft/group/member_changes.hpp"
 
+#include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -237,6 +238,11 @@ private:
             wanted.linked.push_back({node, greeting->has_directory, greeting->is_leaving});
         }
     }
+    for (const node_id node : context.cluster.linked_hosts(true)) {
+        if (codec::is_guest(node) && context.links.greeting_of(node) != nullptr) {
+            wanted.guests.push_back(node);
+        }
+    }
     return wanted;
 }
 
@@ -409,7 +415,9 @@ net::task<> bootstrap_group(hosted_group* group, bool may_exist, net::nanosecond
         throw_error(errc::unavailable,
                     fmt::format("bootstrapping group {}: {}", group->name(), claim.obstacle()));
     }
-    if (holder == 0) {
+    if (holder == 0 && codec::is_guest(context.self.node)) {
+        refuse_request(*group, "bootstrapping", "a guest has no vote: do this on a member");
+    } else if (holder == 0) {
         co_await bootstrap_without_asking(group);
     } else if (!may_exist) {
         refuse_request(*group, "bootstrapping", fmt::format("it exists already, on node {}", holder));
@@ -458,6 +466,9 @@ net::task<> discard_group(hosted_group* group, net::nanoseconds timeout) {
 net::task<> add_to_group(hosted_group* group, node_id node, bool votes, std::uint32_t priority,
                          net::nanoseconds timeout) {
     const auto edit = [group, node, votes, priority](configuration& members) {
+        if (votes && codec::is_guest(node)) {
+            refuse_request(*group, fmt::format("adding node {} to", node), "a guest can only be a learner");
+        }
         return add_node(members, group->context(), {{node, 0}, priority}, votes);
     };
     return change_members(group, fmt::format("adding node {} to", node), edit, timeout);
@@ -499,6 +510,9 @@ net::task<> transfer_leadership(hosted_group* group, node_id node, net::nanoseco
 void recover_alone(hosted_group& group) {
     constexpr net::nanoseconds linking_max = std::chrono::seconds(5);
     const std::string action = "recovering";
+    if (codec::is_guest(group.context().self.node)) {
+        refuse_request(group, action, "a guest has no vote: do this on a member");
+    }
     if (!group.failure().empty() && !group.is_stuck()) {
         refuse_request(group, action, "this node cannot apply commands: " + group.failure());
     }

@@ -130,6 +130,11 @@ private:
                 add_learner(each.node, 0);
             }
         }
+        for (const node_id guest : wanted_.guests) {
+            if (find_node(members_.learners, guest) == nullptr && has_room_for_learner()) {
+                add_learner(guest, 0);
+            }
+        }
     }
 
     void plan_removals() {

@@ -33,6 +33,8 @@ struct wanted_members {
 
     /// The leader, and the members that are linked to it, ascending.
     std::vector<candidate> linked = {};
+    /// The guests that are linked to the leader. They become learners, and never vote.
+    std::vector<node_id> guests = {};
     /// Returns true for a node that must leave the group.
     std::function<bool(node_id)> is_former = {};
     std::size_t voters_max = 0;

@@ -19,7 +19,10 @@ acknowledgements quorum::count(consistency_level wanted, bool has_self,
         (counts ? found.nodes : found.missing).push_back(node);
     }
     found.others = found.nodes.size();
-    if (!needs_members || list.is_member(list.self())) {
+    const bool is_counted =
+        needs_members ? list.is_member(list.self())
+                      : !codec::is_guest(list.self()) || wanted.which() == consistency_level::kind::local;
+    if (is_counted) {
         std::vector<node_id>& side = has_self && counts_self_ ? found.nodes : found.missing;
         side.insert(std::ranges::lower_bound(side, list.self()), list.self());
     }

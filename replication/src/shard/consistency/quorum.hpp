@@ -27,6 +27,7 @@ public:
 
     /// Counts this node if `has_self` is true. Counts another member if `has_acknowledged` returns true for the
     /// member's latest incarnation. For the levels that do not depend on the members, every known node counts.
+    /// A guest counts only for its own level `local`.
     [[nodiscard]] acknowledgements
     count(consistency_level wanted, bool has_self,
           const std::function<bool(const known_peer&)>& has_acknowledged) const;

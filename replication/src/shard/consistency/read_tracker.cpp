@@ -58,7 +58,7 @@ bool read_tracker::has_acknowledged(const poll& read, const known_peer& peer) co
 void read_tracker::ask_linked(poll& read) {
     ack_exchange& acks = delta_.acks();
     for (const auto& [id, link] : acks.links()) {
-        if (link.phase == codec::node_phase::open && !read.probes.contains(id)) {
+        if (link.phase == codec::node_phase::open && !link.is_guest() && !read.probes.contains(id)) {
             read.probes.emplace(id, acks.ask(id));
             work_.set();
         }

@@ -56,8 +56,11 @@ void token_tracker::raise_agreed(const batch_vector& seen) {
     std::map<node_id, std::uint64_t> candidates;
     crdt::replica_id last;
     crdt::replica_id before_last;
+    // Until a closing, an absent guest may bring further batches on which all members seem to agree.
+    const bool has_guests = !delta_.members().guest_rows().empty();
+    const crdt::dot_vector& closed = delta_.members().closings().completed().ended;
     for (const auto& [origin, number] : seen) {
-        if (before_last.node == origin.node) {
+        if (before_last.node == origin.node && (!has_guests || closed.is_closed(before_last))) {
             candidates[origin.node] = last.incarnation;
         }
         if (last.node == origin.node && seen.is_retired(last)) {

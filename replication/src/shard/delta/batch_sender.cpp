@@ -108,7 +108,7 @@ bool batch_sender::send_batches_of(net::monotonic_time now, const crdt::replica_
     while (next <= last) {
         const logged_batch* const batch = context_.joined.log.find(origin, next);
         if (batch == nullptr || last >= batch_vector::summary_min ||
-            context_.members.closings().withholds(to_.peer, origin, next)) {
+            (context_.members.closings().withholds(to_.peer, origin, next) && !to_.is_vetted)) {
             needs_transfer_ = true;
             return true;
         }

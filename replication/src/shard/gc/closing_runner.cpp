@@ -1,14 +1,44 @@
 #include "shard/gc/closing_runner.hpp"
 
+#include <phoenix/replication/detail/scope_exit.hpp>
+
+#include <algorithm>
 #include <chrono>
+#include <vector>
 
 namespace phoenix::replication {
 
 net::task<> closing_runner::run() {
     for (;;) {
         co_await until_own_turn();
-        co_await run_closing();
+        if (is_horizon_spread()) {
+            co_await run_closing();
+        } else {
+            co_await until_guests_have_horizon();
+        }
     }
+}
+
+net::task<> closing_runner::until_guests_have_horizon() {
+    const codec::closing_id closing = holder_.completed().id;
+    // Each closing is sent to all guests, so one has to serve many that come and go.
+    constexpr int paused_intervals = 5;
+    co_await steps_.sleep_until(net::later(steps_.now(), paused_intervals * options_.interval));
+    // This barrier brings the rows of all guests that may have loaded without the horizon.
+    const std::uint64_t among_members = barriers_.ask();
+    co_await steps_.until([&] { return barriers_.has_passed(among_members); });
+    std::vector<crdt::replica_id> awaited = delta_.members().guests();
+    const std::uint64_t request = barriers_.ask();
+    const auto is_done = [&](const crdt::replica_id& guest) {
+        return !delta_.members().has_guest(guest) || barriers_.answer_of(guest.node) >= request;
+    };
+    const scope_exit at_end([this] { holder_.set_awaited_guest(0); });
+    // Rows expire, so the answers are collected as they come.
+    for (; !awaited.empty(); std::erase_if(awaited, is_done)) {
+        holder_.set_awaited_guest(awaited.front().node);
+        co_await steps_.until([&] { return std::ranges::any_of(awaited, is_done); });
+    }
+    spread_ = closing;
 }
 
 net::task<> closing_runner::until_own_turn() {
@@ -44,6 +74,9 @@ net::task<> closing_runner::run_closing() {
     co_await steps_.until([this] { return !holder_.is_opening(); });
     if (!co_await until_answered(first_barrier)) {
         co_return;
+    }
+    if (!is_horizon_spread()) {
+        co_return holder_.give_up(); // a holder has told of a later closing
     }
     // This process now has all batches of the ended incarnations that can still reach any holder.
     const std::uint64_t second_barrier = holder_.offer();

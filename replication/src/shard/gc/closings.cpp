@@ -1,6 +1,7 @@
 #include "shard/gc/closings.hpp"
 
 #include <phoenix/config.hpp>
+#include <phoenix/replication/detail/scope_exit.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include <fmt/format.h>
@@ -43,7 +44,7 @@ void closings::link_up(net::monotonic_time /*now*/, link_id link, const link_pee
         ledger_.meet(delta_.self());
     }
     // The link may bring a batch, and be gone again before a tick sees that the view has changed.
-    if (!std::ranges::binary_search(holders_, peer.replica)) {
+    if (!codec::is_guest(peer.replica.node) && !std::ranges::binary_search(holders_, peer.replica)) {
         give_up();
     }
 }
@@ -67,6 +68,9 @@ copy_contents closings::contents() const {
 void closings::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
     const auto message = codec::decode<codec::closing_report>(frame.payload(), delta_.options().frames);
     link_state& from = links_.at(link);
+    if (codec::is_guest(from.peer.node)) {
+        throw_error(errc::protocol_violation, "expected no closing report from a guest");
+    }
     if (message.state.empty()) {
         // The next link begins with whole reports, from which both sides can tell who is outdated.
         if (!ledger_.complete(message.completed)) {
@@ -99,6 +103,10 @@ void closings::receive_state(net::monotonic_time now, link_id link, const closin
         for (const crdt::dot_vector::entry& each : *ended) {
             acks_.guard().check_incarnation(from.peer, each.replica);
         }
+    }
+    if (is_guest_) {
+        ledger_.follow(theirs.completed);
+        return apply_completed(now);
     }
     watch_members();
     closing_verdict verdict = ledger_.receive(contents(), theirs);
@@ -174,6 +182,9 @@ void closings::send_reports(protocol_output& out) {
         const bool has_offer = promised.has(link.peer) && closer != delta_.self() &&
                                (link.peer == closer || (acked != acks_.links().end() &&
                                                         acks_.is_common_peer(acked->second, closer)));
+        if (codec::is_guest(link.peer.node) && !has_completed) {
+            continue;
+        }
         if (!has_news && (!has_promised || has_offer) && (!has_completed || completed().has(link.peer))) {
             if (has_completed) {
                 out.send(id, codec::encode(codec::closing_report{.completed = completed().id}, frames));
@@ -198,8 +209,9 @@ void closings::apply_completed(net::monotonic_time now) {
     if (std::exchange(applied_, completed().id) != completed().id) {
         awaits_horizon_ = true;
         is_latest_closer_ = is_closer() && is_answered(completed());
+        apply_settled();
         if (is_answered(completed())) {
-            passed_ = noted_;
+            unsettled_ = {completed().id, noted_};
             give_up();
             // The closer may have missed a short-lived incarnation that this node has seen.
             if (!find_ended().leq(completed().ended)) {
@@ -215,6 +227,19 @@ void closings::apply_completed(net::monotonic_time now) {
     if (awaits_horizon_ && completed().horizon.leq(delta_.joined())) {
         awaits_horizon_ = false;
         delta_.close_origins(completed().ended);
+    }
+    apply_settled();
+}
+
+void closings::apply_settled() {
+    const auto has_ended = [this](const auto& each) {
+        return completed().ended.is_closed({each.first, each.second.incarnation});
+    };
+    if (settled().id != completed().id && std::ranges::all_of(members_.guest_rows(), has_ended)) {
+        ledger_.settle();
+    }
+    if (unsettled_.first <= settled().id) {
+        passed_ = std::max(passed_, unsettled_.second);
     }
 }
 
@@ -245,7 +270,7 @@ void closings::tick(net::monotonic_time now, protocol_output& out) {
         }
         request_tick();
     }
-    if (reported_ != ledger_.revision()) {
+    if (reported_ != ledger_.revision() && !is_guest_) {
         send_reports(out);
     }
     for (auto& [id, each] : refused_) {
@@ -309,6 +334,11 @@ crdt::dot_vector closings::find_ended() const {
         if (holder != holders.end() && holder->node == last.node && *holder <= last) {
             last.incarnation = std::max<std::uint64_t>(holder->incarnation, 1) - 1;
         }
+        // The row of a guest bans all of its earlier processes, and nothing else ends one.
+        if (const auto row = members_.rows().find(last.node);
+            codec::is_guest(last.node) && row != members_.rows().end() && !row->second.is_banned()) {
+            last.incarnation = std::min(last.incarnation, row->second.ban);
+        }
         if (last.incarnation != 0) {
             ended.advance(last, crdt::dot_vector::closed);
         }
@@ -339,15 +369,30 @@ node_id closings::find_absent() const {
 
 std::uint64_t closings::view() const {
     // An unfounded node does not know who holds the data. Its closing would shut out the cluster that it joins later.
-    return acks_.has_opened() && delta_.others().knows_members() ? barriers_.view() : 0;
+    return acks_.has_opened() && delta_.others().knows_members() && !is_guest_ ? barriers_.view() : 0;
 }
 
 // --- The steps of a closing.
 
 net::task<> closings::pass() {
     request_tick();
+    if (is_guest_) {
+        co_return co_await pass_as_guest();
+    }
     const auto has_passed = [this, awaited = ++wanted_] {
         return passed_ >= awaited && acks_.phase() == codec::node_phase::open;
+    };
+    co_await ticked_.until(has_passed);
+}
+
+net::task<> closings::pass_as_guest() {
+    delta_.close_batch(now_);
+    const batch_vector own = delta_.covered();
+    ++wanted_;
+    const scope_exit at_end([this] { ++passed_; });
+    const auto has_passed = [&] {
+        return own.leq(settled().horizon) && completed().horizon.leq(delta_.joined()) &&
+               acks_.phase() == codec::node_phase::open;
     };
     co_await ticked_.until(has_passed);
 }
@@ -355,7 +400,7 @@ net::task<> closings::pass() {
 void closings::review() {
     check_view();
     watch_closer();
-    if (find_ended().leq(completed().ended)) {
+    if (is_guest_ || (find_ended().leq(completed().ended) && completed().ended.leq(settled().ended))) {
         closing_due_ = net::no_deadline;
     } else if (closing_due_ == net::no_deadline) {
         // The pause lets one closing serve several restarts.
@@ -467,9 +512,22 @@ bool closings::is_answered(const closing& other) const noexcept {
     return other.exists() && answered_ == codec::vector_entry{other.id.closer, other.request};
 }
 
-bool closings::may_promise() const noexcept {
+bool closings::may_promise() const {
     return offer_ && offer_->id > completed().id && offer_->id != ledger_.promised().id &&
-           offer_->id != ledger_.broken() && offer_->horizon.leq(delta_.joined());
+           offer_->id != ledger_.broken() && offer_->horizon.leq(delta_.joined()) && !has_excluded_batches();
+}
+
+bool closings::has_excluded_batches() const {
+    const auto has_any = [this](const batch_vector& has) {
+        return std::ranges::any_of(has, [this](const batch_vector::entry& each) {
+            return offer_->excludes(each.replica, each.counter);
+        });
+    };
+    // Only a guest can bring such a batch after the first barrier. The next attempt includes it.
+    return !members_.guest_rows().empty() &&
+           (has_any(delta_.covered()) || std::ranges::any_of(acks_.links(), [&](const auto& each) {
+                return each.second.is_guest() && has_any(each.second.has);
+            }));
 }
 
 node_id closings::find_silent() const {
@@ -488,7 +546,7 @@ node_id closings::find_blocker() const {
     if (const node_id absent = find_absent(); absent != 0) {
         return absent;
     }
-    const node_id silent = view_ != 0 ? find_silent() : node_id();
+    const node_id silent = view_ != 0 ? find_silent() : awaited_guest_;
     return silent != 0 || wants() == 0 ? silent : find_holders().front().node;
 }
 

@@ -16,7 +16,12 @@
 //
 // With all promises, the closing is complete. The lost batches of the ended incarnations then count as joined, and a
 // copy that has missed the closing is refused (cluster/closing_ledger.hpp). For that, this protocol sends the state of
-// the ledger ahead of all data on each link. Not thread-safe.
+// the ledger ahead of all data on each link.
+//
+// Guests are no holders, since one of them is nearly always absent. A guest that has a batch which a closing has
+// excluded is removed (ack_guard.hpp). Instead, the closer begins a closing only once all guests have the horizon of the
+// previous one, or are banned. So each closing *settles* its predecessor, and only a settled closing allows the steps that
+// need all copies, such as a fold. tests/models/guests.py is a model of these rules. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/delta_messages.hpp>
@@ -70,13 +75,16 @@ public:
     /// Must be called when the node has a new incarnation.
     void restart() noexcept;
 
-    /// Waits until a closing has completed whose first barrier this node has answered after the call.
+    /// Waits until a closing is settled whose first barrier this node has answered after the call. On a guest, waits
+    /// until one is settled whose horizon has the present batches, and until the guest has the horizon of its successor.
     [[nodiscard]] net::task<> pass();
 
     /// Makes the next closing close a process that this node has found in an object, and knows to have ended.
     void note_ended(const crdt::replica_id& process);
 
     [[nodiscard]] const closing& completed() const noexcept { return ledger_.completed(); }
+
+    [[nodiscard]] const closing& settled() const noexcept { return ledger_.settled(); }
 
     /// True if this process has run the completed closing, and has answered no other closer since. No other process can
     /// become the latest closer before it has the batches that this one has made until then.
@@ -100,6 +108,9 @@ public:
 
     /// Returns a participant without a link; 0 if there is none.
     [[nodiscard]] node_id find_absent() const;
+
+    /// Sets the result of find_blocker() while the runner waits for a guest; 0 afterwards.
+    void set_awaited_guest(node_id guest) noexcept { awaited_guest_ = guest; }
 
     [[nodiscard]] bool may_open() const { return view() != 0; }
 
@@ -155,6 +166,9 @@ private:
     void send_reports(protocol_output& out);
     /// Acts on a closing that has completed since the last call.
     void apply_completed(net::monotonic_time now);
+    /// Settles the completed closing if it has ended all guests. Lets the calls of pass() return that a settled one serves.
+    void apply_settled();
+    [[nodiscard]] net::task<> pass_as_guest();
 
     // --- The view.
 
@@ -175,7 +189,9 @@ private:
     void answer(const codec::vector_entry& opening);
     /// Returns the row of a closer whose first barrier this node can answer; null if there is none.
     [[nodiscard]] const codec::barrier* find_opening() const;
-    [[nodiscard]] bool may_promise() const noexcept;
+    [[nodiscard]] bool may_promise() const;
+    /// True if this node, or a linked guest, has a batch that the offer excludes.
+    [[nodiscard]] bool has_excluded_batches() const;
     [[nodiscard]] bool is_answered(const closing& other) const noexcept;
 
     /// Returns the value for codec::barrier::wants.
@@ -190,6 +206,7 @@ private:
     barriers& barriers_;
     const gc_options& options_;
     change_signal& ticked_;
+    const bool is_guest_ = codec::is_guest(members_.self());
     std::map<link_id, link_state> links_;
     std::map<link_id, refusal> refused_;
     /// The nodes that a promise has kept out, with its id; and the last promise of which watch_closer() has told.
@@ -216,6 +233,9 @@ private:
     std::uint64_t wanted_ = 0;
     std::uint64_t noted_ = 0;
     std::uint64_t passed_ = 0;
+    /// The last completed closing that this process has answered, and the calls that may return once it is settled.
+    std::pair<codec::closing_id, std::uint64_t> unsettled_;
+    node_id awaited_guest_ = 0;
     /// The result of wants() in the last row.
     std::uint64_t sealed_wants_ = 0;
 

@@ -26,7 +26,7 @@ net::task<> counter_pruner::run() {
     crdt::dot_vector folded;
     std::uint64_t searched = 0;
     const auto has_new_origins = [this, &folded] {
-        return closings_.completed().ended != folded;
+        return closings_.settled().ended != folded;
     };
     const auto has_work = [&] {
         return may_fold() && (objects_.changes() != searched || has_new_origins());
@@ -40,7 +40,7 @@ net::task<> counter_pruner::run() {
         co_await procedure_.until(has_new_origins, settled);
         co_await procedure_.until(may_fold_);
         if (has_new_origins()) {
-            folded = closings_.completed().ended;
+            folded = closings_.settled().ended;
             searched = 0;
             until = objects_.changes();
         }
@@ -55,7 +55,7 @@ bool counter_pruner::may_fold() const {
         return !type->is_foldable() ||
                (objects_.can_change(*type, {}) && objects_.is_current_everywhere(*type));
     };
-    return closings_.is_latest_closer() && !closings_.completed().ended.empty() && delta_.is_covered() &&
+    return closings_.is_latest_closer() && !closings_.settled().ended.empty() && delta_.is_covered() &&
            !delta_.has_skipped_changes() && std::ranges::all_of(objects_.types().all(), accepts_folds);
 }
 
@@ -67,7 +67,7 @@ net::task<> counter_pruner::fold_objects(std::uint64_t since, std::uint64_t unti
         const bool is_due =
             since == 0 || index == last_folded || (object.changed() <= until && object.has_garbage());
         // A large object takes several folds.
-        if (is_due && may_need_fold(object) && objects_.fold(index, closings_.completed().ended)) {
+        if (is_due && may_need_fold(object) && objects_.fold(index, closings_.settled().ended)) {
             folded_ += std::exchange(last_folded, index) != index ? 1 : 0;
         } else {
             ++index;

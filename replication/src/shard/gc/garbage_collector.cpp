@@ -43,7 +43,8 @@ garbage_collector::garbage_collector(const context& given, const gc_options& opt
 
 void garbage_collector::start(net::scope& children) {
     children.spawn(closing_.run([this] { return runner_.run(); }));
-    if (std::ranges::any_of(objects_.types().all(), &object_type::keeps_rights)) {
+    const bool is_guest = codec::is_guest(members_.self());
+    if (!is_guest && std::ranges::any_of(objects_.types().all(), &object_type::keeps_rights)) {
         children.spawn(taking_over_.run([this] { return rights_.run(); }));
     }
     if (options_.is_enabled && std::ranges::any_of(objects_.types().all(), &object_type::needs_closings)) {
@@ -51,6 +52,8 @@ void garbage_collector::start(net::scope& children) {
     }
     if (options_.is_enabled) {
         children.spawn(forgetting_.run([this] { return forgetter_.run(); }));
+    }
+    if (options_.is_enabled && !is_guest) {
         children.spawn(folding_.run([this] { return pruner_.run(); }));
         children.spawn(retiring_.run([this] { return incarnations_.run(); }));
     }
@@ -71,13 +74,16 @@ void garbage_collector::tick(net::monotonic_time now, protocol_output& out) {
     if (objects_.late_renewals() != reported_renewals_) [[unlikely]] {
         report_late_renewals(now, out);
     }
-    if (std::exchange(arrivals_, members_.arrivals()) != members_.arrivals()) [[unlikely]] {
+    if (std::exchange(arrivals_, members_.resident_arrivals()) != members_.resident_arrivals()) [[unlikely]] {
         taking_over_.restart();
     }
-    if (std::exchange(closing_seen_, closings_.completed().id) != closings_.completed().id &&
-        std::exchange(ended_seen_, closings_.completed().ended) != closings_.completed().ended) [[unlikely]] {
+    if (std::exchange(closing_seen_, closings_.settled().id) != closings_.settled().id &&
+        std::exchange(ended_seen_, closings_.settled().ended) != closings_.settled().ended) [[unlikely]] {
         // Folds follow at once, and leave tombstones in many objects.
         forgetter_.plan_search(net::later(now, options_.interval));
+        if (!members_.guest_rows().empty()) {
+            rights_.search_again();
+        }
     }
     if (draft_ || barriers_.needs_seal()) {
         answer(now);

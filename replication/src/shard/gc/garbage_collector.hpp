@@ -138,7 +138,7 @@ private:
     const procedure::host closing_host_{host_.loop, closings_.changed(), [this] { return !is_closed_; },
                                         host_.request_tick, host_.report_failure};
     procedure closing_{closing_host_};
-    closing_runner runner_{closing_, closings_, barriers_, delta_};
+    closing_runner runner_{closing_, closings_, barriers_, delta_, options_};
     tombstone_collector forgetter_;
     tombstone_collector collector_;
     counter_pruner pruner_;
@@ -148,9 +148,9 @@ private:
     /// See report_failure().
     std::exception_ptr failure_;
     bool is_closed_ = false;
-    /// The value of member_list::arrivals() in the last tick.
+    /// The value of member_list::resident_arrivals() in the last tick.
     std::uint64_t arrivals_ = 0;
-    /// The completed closing in the last tick, and the incarnations that it has ended.
+    /// The settled closing in the last tick, and the incarnations that it has ended.
     codec::closing_id closing_seen_;
     crdt::dot_vector ended_seen_;
 

@@ -1,6 +1,7 @@
 // Retires this node's oldest incarnations: replaces their entries in the version vector by one summary
 // (base/batch_vector.hpp). Acks then take the summary to the other nodes (shard/rejoin/retired_origins.hpp).
-// Only closed entries are retired (closings.hpp), of which all holders have the same. Not thread-safe.
+// Only closed entries are retired (closings.hpp), of which all holders have the same. The latest closer also
+// retires those of the guests. Not thread-safe.
 #pragma once
 
 #include "base/batch_vector.hpp"
@@ -8,7 +9,7 @@
 #include "shard/gc/closings.hpp"
 #include "shard/replicator/replicator.hpp"
 
-#include <optional>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -23,8 +24,18 @@ public:
     [[nodiscard]] net::task<> run();
 
 private:
-    /// Returns the summary that is due, if any.
-    [[nodiscard]] std::optional<batch_vector::entry> find_summary() const;
+    /// The oldest entries of one node, which are closed, and need not be kept.
+    struct surplus {
+        std::size_t entries = 0;
+        crdt::replica_id last = {};
+    };
+
+    void retire_guests();
+    /// Keeps at least `kept` entries before `latest`, and those within `retention`.
+    [[nodiscard]] surplus find_surplus(const crdt::replica_id& latest, std::size_t kept,
+                                       net::nanoseconds retention) const;
+    /// Retires all of these entries if one node has more than `tolerated`.
+    void retire(const std::vector<surplus>& found, std::size_t tolerated);
 
     procedure& procedure_;
     const object_store& objects_;

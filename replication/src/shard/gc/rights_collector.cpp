@@ -55,7 +55,7 @@ net::task<> rights_collector::take_over(std::vector<holding> stranded) {
         // If another object has taken the index, the holder has ended for that object, too.
         const stored_object* const object = objects_.table().find_at(each.index);
         if (object != nullptr && is_heir_of(each.holder) &&
-            closings_.completed().ended.is_closed(each.holder)) {
+            closings_.settled().ended.is_closed(each.holder)) {
             const bool is_only_heir =
                 each.holder.node == objects_.self().node || closings_.is_latest_closer();
             if (is_only_heir && objects_.can_change(object->type(), object->key())) {
@@ -74,6 +74,9 @@ bool rights_collector::is_heir_of(const crdt::replica_id& holder) const {
     const crdt::replica_id& self = objects_.self();
     if (holder.node == self.node) {
         return holder < self;
+    }
+    if (members_.has_guest(holder)) {
+        return false;
     }
     // That includes a node without a row, which is from another cluster, whose backup was restored here.
     return !std::ranges::binary_search(barriers_.participants(), holder.node) && barriers_.is_first_member();

@@ -25,8 +25,11 @@ public:
           closings_(closer), options_(options) {}
 
     /// The body of the procedure. That must be restarted when the node has a new incarnation, and in the tick after a
-    /// change of member_list::arrivals(): the heirs may then be others, also in objects that have not changed.
+    /// change of member_list::resident_arrivals(): the heirs may then be others, also in objects that have not changed.
     [[nodiscard]] net::task<> run();
+
+    /// Makes the next search visit all objects. Unlike a restart, this cannot starve a takeover while guests keep ending.
+    void search_again() noexcept { searched_ = 0; }
 
 private:
     /// The rights of an ended holder in one object.

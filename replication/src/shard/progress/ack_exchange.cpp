@@ -232,7 +232,7 @@ bool ack_exchange::await(net::monotonic_time now, const batch_vector& batches) {
 void ack_exchange::poll(net::monotonic_time now) noexcept {
     bool is_reported = true;
     for (auto& [id, link] : links_) {
-        if (!awaited_.leq(link.has)) {
+        if (!link.is_guest() && !awaited_.leq(link.has)) {
             is_reported = false;
             if (!link.probes.awaits_answer()) {
                 static_cast<void>(ask(id));
@@ -448,7 +448,7 @@ bool ack_exchange::hurry_times(net::monotonic_time now, net::nanoseconds pause, 
         next_hurried_request_ = net::later(now, std::max(pause, pace().round()));
         // The first probes make the members tell each other their times. The answers to the next ones are settled.
         for (auto& [id, link] : links_) {
-            if (!link.probes.awaits_answer()) {
+            if (!link.probes.awaits_answer() && !link.is_guest()) {
                 link.owes_time = link.wants_times = true;
                 static_cast<void>(ask(id));
             }
@@ -504,6 +504,9 @@ bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec
                                                                 (from.has_loaded || message.joined_us != 0));
     from.reported = from_wire(message.has);
     from.has.merge(from.reported);
+    if (from.is_guest() && from.has_loaded && !from.has_more && !std::exchange(from.is_vetted, true)) {
+        guard_.check_loaded_guest(from.peer, from.has);
+    }
     others_.peers().raise_vector(from.peer, from.reported);
     guard_.record_rival(message.rival, message.rival_us);
     if (message.joined_us != 0 || message.stable_us != 0) {

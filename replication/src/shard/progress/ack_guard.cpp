@@ -42,6 +42,29 @@ void ack_guard::check_range(const crdt::replica_id& from, const crdt::replica_id
                     fmt::format("node {} reported batch {} of node {}: expected at most {}", to_string(from),
                                 number, to_string(origin), number_max));
     }
+    if (codec::is_guest(from.node) && number > joined_.at(origin)) [[unlikely]] {
+        check_guest_batch(from, origin, number);
+    }
+}
+
+[[gnu::cold]] void ack_guard::check_guest_batch(const crdt::replica_id& from, const crdt::replica_id& origin,
+                                                std::uint64_t number) const {
+    const closing_ledger& ledger = others_.members().closings();
+    const bool is_final = ledger.completed().excludes(origin, number);
+    if (is_final || ledger.promised().excludes(origin, number)) {
+        throw_error(is_final ? errc::banned : errc::stale,
+                    fmt::format("the guest {} has batch {} of node {}, which a closing {} without it",
+                                from.node, number, to_string(origin),
+                                is_final ? "has ended" : "is about to end"));
+    }
+}
+
+[[gnu::cold]] void ack_guard::check_loaded_guest(const crdt::replica_id& from,
+                                                 const batch_vector& has) const {
+    const batch_vector& horizon = others_.members().closings().settled().horizon;
+    if (!horizon.leq(has) && horizon.leq(joined_.entries())) {
+        throw_error(errc::banned, fmt::format("the guest {} has data from before a closing", from.node));
+    }
 }
 
 void ack_guard::check_origin(const crdt::replica_id& from, const crdt::replica_id& origin,

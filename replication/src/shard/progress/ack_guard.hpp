@@ -43,6 +43,10 @@ public:
     /// Checks the identity of `origin` and the number of one of its batches.
     void check_origin(const crdt::replica_id& from, const crdt::replica_id& origin, std::uint64_t number);
 
+    /// Checks the whole vector of a guest that has loaded. Like the two functions above, throws errc::banned if the
+    /// guest's data can never be merged again: closings do not wait for guests (shard/gc/closings.hpp).
+    void check_loaded_guest(const crdt::replica_id& from, const batch_vector& has) const;
+
     /// Checks that the number of vector entries, `known + added`, does not exceed ack_options::origins_max.
     void check_room(const crdt::replica_id& from, std::size_t known, std::size_t added) const;
 
@@ -83,6 +87,8 @@ public:
 private:
     void check_range(const crdt::replica_id& from, const crdt::replica_id& origin,
                      std::uint64_t number) const;
+    void check_guest_batch(const crdt::replica_id& from, const crdt::replica_id& origin,
+                           std::uint64_t number) const;
 
     object_store& objects_;
     const crdt::replica_id& self_;

@@ -21,7 +21,10 @@ std::span<const codec::frame_kind> barriers::kinds() const noexcept {
     return all;
 }
 
-void barriers::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& /*peer*/) {
+void barriers::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
+    if (are_both_guests(self_.node, peer.replica.node)) {
+        return;
+    }
     ++changes_;
     links_[link] = {};
     busy_.insert(link);
@@ -142,7 +145,7 @@ std::vector<node_id> barriers::participants() const {
     std::vector<node_id> all = membership_.other_nodes();
     // A linked node can send its data here, whether it is listed or not.
     for (const auto& [id, link] : acks_.links()) {
-        if (!membership_.members().is_known(link.peer.node)) {
+        if (!link.is_guest() && !membership_.members().is_known(link.peer.node)) {
             all.push_back(link.peer.node);
         }
     }
@@ -152,7 +155,7 @@ std::vector<node_id> barriers::participants() const {
 
 bool barriers::is_first_member() const {
     const std::vector<node_id> others = participants();
-    return others.empty() || self_.node < others.front();
+    return !codec::is_guest(self_.node) && (others.empty() || self_.node < others.front());
 }
 
 void barriers::update_passed(net::monotonic_time now) {
@@ -212,7 +215,7 @@ std::uint64_t barriers::view() const {
         return row != members.rows().end() && row->second.incarnation == process.incarnation;
     };
     const auto leads_to_latest = [&](const auto& each) {
-        return is_latest(each.second.peer);
+        return each.second.is_guest() || is_latest(each.second.peer);
     };
     // The last batch of a fenced process may still be on its way over its link.
     if (!is_latest(self_) || !std::ranges::all_of(acks_.links(), leads_to_latest)) {

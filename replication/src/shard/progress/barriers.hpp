@@ -11,7 +11,8 @@
 //
 // A request passes once two conditions hold. First, every member has joined everything that this node had at the time
 // of the request. Second, this node has joined everything that each member had when that member answered. Any node that
-// is linked to this node counts as a member, and so does every known node.
+// is linked to this node counts as a member, and so does every known node. Guests are the exception: they ask
+// the members and answer them, but no request waits for a guest.
 //
 // Each node sends its linked peers a row: a message with its latest request and its answers to the requests of other
 // nodes. So no request passes while a member has no link to this node. A node accepts a row only after joining all batches

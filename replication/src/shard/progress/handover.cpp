@@ -16,7 +16,8 @@ void handover::link_down(const peer_link& link) {
 }
 
 bool handover::can_take_over(const ack_exchange& acks, const peer_link& link) {
-    return link.phase != codec::node_phase::stopping && !acks.others().is_replaced(link.peer);
+    return link.phase != codec::node_phase::stopping && !link.is_guest() &&
+           !acks.others().is_replaced(link.peer);
 }
 
 bool handover::is_delivered() const {
@@ -29,6 +30,9 @@ bool handover::is_delivered() const {
 
 void handover::add_holdings(const ack_exchange& acks, const peer_link& link, const batch_vector& wanted,
                             batch_vector& to) {
+    if (link.is_guest()) {
+        return;
+    }
     if (acks.others().is_complete(link.peer.node)) {
         to.merge(link.has);
     }

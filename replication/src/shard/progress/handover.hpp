@@ -46,7 +46,8 @@ public:
                                                    batch_vector elsewhere,
                                                    const std::function<bool(const peer_link&)>& counts);
 
-    /// True if the peer on this link can take data over: it is not stopping, and no later process has replaced it.
+    /// True if the peer on this link can take data over: it is no guest, is not stopping, and no later process
+    /// has replaced it.
     [[nodiscard]] static bool can_take_over(const ack_exchange& acks, const peer_link& link);
 
     [[nodiscard]] bool is_everybody_stopping(const named_peers& named) const;

@@ -63,7 +63,11 @@ public:
         return phase() == codec::node_phase::open ? net::no_deadline : take_turn();
     }
 
-    void link_up(node_id node) { met_.insert(node); }
+    void link_up(node_id node) {
+        if (!codec::is_guest(node)) {
+            met_.insert(node);
+        }
+    }
 
     /// Must be called before the link is removed from the ack_exchange.
     void link_down(link_id link);

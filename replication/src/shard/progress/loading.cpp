@@ -5,6 +5,7 @@
 #include "base/options_check.hpp"
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 namespace phoenix::replication {
@@ -127,6 +128,14 @@ void loading::judge() {
               .damage = host_.ask_witnesses()};
     if (evidence_) {
         facts_.emptiness = evidence_->update();
+    }
+    if (const member_list& members = acks_.others().members(); codec::is_guest(members.self())) {
+        const auto is_source = [&](const peer_link& link) {
+            return members.is_member(link.peer.node) && link.has_loaded && link.has_answered() &&
+                   !stalls_.is_stalled(link.peer.node) && !acks_.others().is_replaced(link.peer);
+        };
+        const auto sources = std::ranges::count_if(acks_.links() | std::views::values, is_source);
+        facts_.guest = {members.member_ids().size(), static_cast<std::size_t>(sources)};
     }
     // Damaged data shows that the cluster is not new, so no peer may conclude that all nodes are empty.
     acks_.set_empty(evidence_ && facts_.emptiness->unfinished.empty() && !facts_.damage &&

@@ -41,6 +41,12 @@ opening_verdict may_open(const opening_facts& facts) {
     if (facts.is_refused && !facts.is_beside_open) {
         return std::unexpected(awaited::acceptance());
     }
+    if (facts.guest) {
+        if (2 * facts.guest->sources > facts.guest->members) {
+            return {};
+        }
+        return std::unexpected(awaited::majority{*facts.guest});
+    }
     // A node that opens unfounded rejects majorities, so each node first gives the founding its time. An empty node
     // would then still serve nothing in place of the cluster's data, unless there is no sign of a cluster.
     const bool may_be_unfounded =

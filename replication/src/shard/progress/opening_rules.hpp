@@ -39,6 +39,15 @@ struct damaged_start {
     std::size_t in_doubt = 0;
 };
 
+/// The knowledge of a guest, which must begin with every write that a majority has confirmed.
+struct guest_start {
+    std::size_t members = 0;
+    /// The number of members that have loaded, and have supplied everything that they had.
+    std::size_t sources = 0;
+
+    bool operator==(const guest_start&) const = default;
+};
+
 enum class founding_stage : std::uint8_t {
     founded,
     /// The node has founders other than itself, or is about to found a cluster.
@@ -59,6 +68,7 @@ struct opening_facts {
     bool starts_leniently = false;
     std::optional<empty_start> emptiness = {};
     std::optional<damaged_start> damage = {};
+    std::optional<guest_start> guest = {};
 };
 
 namespace awaited {
@@ -82,6 +92,13 @@ struct sources {
     bool operator==(const sources&) const = default;
 };
 
+/// The data of a majority of the members.
+struct majority {
+    guest_start heard;
+
+    bool operator==(const majority&) const = default;
+};
+
 /// The founding of its cluster.
 struct founding {
     bool operator==(const founding&) const = default;
@@ -101,8 +118,9 @@ struct loading_peers {
 
 } // namespace awaited
 
-using opening_obstacle = std::variant<awaited::acceptance, awaited::witnesses, awaited::sources,
-                                      awaited::founding, awaited::absent_nodes, awaited::loading_peers>;
+using opening_obstacle =
+    std::variant<awaited::acceptance, awaited::witnesses, awaited::sources, awaited::founding,
+                 awaited::absent_nodes, awaited::loading_peers, awaited::majority>;
 using opening_verdict = std::expected<void, opening_obstacle>;
 
 [[nodiscard]] opening_verdict may_open(const opening_facts& facts);

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/codec/detail/delta_messages.hpp>
+#include <phoenix/codec/detail/session_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/protocol.hpp>
@@ -51,6 +52,8 @@ struct peer_link {
     codec::node_phase phase = codec::node_phase::loading;
     /// True if the peer is open, or was open before it began to stop.
     bool has_loaded = false;
+    /// True for a guest that has passed ack_guard::check_loaded_guest(). Nothing that it lacks was folded.
+    bool is_vetted = false;
     /// See codec::ack::is_empty.
     bool is_empty = false;
     /// False if the last ack has completed the peer's vector.
@@ -97,6 +100,8 @@ struct peer_link {
     probe_log probes;
     /// The number of the last probe that ack_exchange::ask_all() asked on this link.
     std::uint64_t last_of_all = 0;
+
+    [[nodiscard]] bool is_guest() const noexcept { return codec::is_guest(peer.node); }
 
     /// True if the peer has answered that probe, and has reported its whole vector.
     [[nodiscard]] bool has_answered() const noexcept {

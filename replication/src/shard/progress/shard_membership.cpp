@@ -17,11 +17,15 @@ bool shard_membership::knows_members() const {
     return members_.is_cluster() ? members_.number() != 0 : has_opened_;
 }
 
+bool shard_membership::is_counted(node_id node) const noexcept {
+    return node != members_.self() && !codec::is_guest(node) && members_.is_known(node);
+}
+
 std::vector<node_id> shard_membership::other_nodes() const {
     std::vector<node_id> all;
     std::ranges::copy(std::views::keys(members_.rows()), std::back_inserter(all));
     std::ranges::copy(std::views::keys(peers_.all()), std::back_inserter(all));
-    std::erase_if(all, [&](node_id node) { return node == members_.self() || !members_.is_known(node); });
+    std::erase_if(all, [this](node_id node) { return !is_counted(node); });
     std::ranges::sort(all);
     all.erase(std::ranges::unique(all).begin(), all.end());
     return all;
@@ -71,9 +75,6 @@ bool shard_membership::has_applied_all(node_id node, std::uint64_t awaited) cons
 
 template <class Value>
 std::uint64_t shard_membership::lowest_of(Value value) const noexcept {
-    const auto is_counted = [&](node_id node) {
-        return node != members_.self() && members_.is_known(node);
-    };
     const auto has_silent = [&](const auto& ascending) {
         auto next = peers_.all().begin();
         return std::ranges::any_of(ascending, [&](node_id node) {

@@ -84,6 +84,8 @@ public:
     [[nodiscard]] std::uint64_t earliest_time(std::uint64_t known_peer::* time) const noexcept;
 
 private:
+    /// True for the nodes of other_nodes().
+    [[nodiscard]] bool is_counted(node_id node) const noexcept;
     [[nodiscard]] bool has_later_row(const crdt::replica_id& process) const noexcept;
     /// Returns the lowest value among the other members. A process that has never reported has the value 0.
     template <class Value>

@@ -99,7 +99,8 @@ bool uncovered_objects::is_held_by(const peer_link& peer, bool is_fed_elsewhere)
 bool uncovered_objects::is_elsewhere() const {
     const bool is_covered =
         indices_.empty() || std::ranges::any_of(context_.acks.links(), [&](const auto& each) {
-            return each.second.phase != codec::node_phase::stopping && covered_by_.leq(each.second.has);
+            return each.second.phase != codec::node_phase::stopping && !each.second.is_guest() &&
+                   covered_by_.leq(each.second.has);
         });
     return is_covered && unnumbered_.empty();
 }

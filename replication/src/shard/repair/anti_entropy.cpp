@@ -168,7 +168,9 @@ void anti_entropy::offer_busy(std::vector<peer_repair*> ring) {
 
 anti_entropy::linked_peer::linked_peer(anti_entropy& owner, link_id id, const link_peer& peer)
     : link(owner.context_, id, peer, owner.index_for(peer)),
-      member(peer.is_admin_client() ? nullptr : std::make_unique<peer_repair>(link)),
+      member(peer.is_admin_client() || are_both_guests(owner.objects_.self().node, peer.replica.node)
+                 ? nullptr
+                 : std::make_unique<peer_repair>(link)),
       server(link, member != nullptr ? &member->comparison() : nullptr, owner.admin_states_) {}
 
 net::task<> anti_entropy::run() {

@@ -416,7 +416,9 @@ in_flight replicator::own_in_flight() const {
 
 void replicator::request_acks() noexcept {
     for (auto& [id, link] : links_) {
-        link.sender.request_ack();
+        if (!link.peer.is_guest()) {
+            link.sender.request_ack();
+        }
         acks_.agenda().wake(link.peer);
     }
 }

@@ -670,6 +670,12 @@ void object_store::check_unfrozen(std::string_view prefix) const {
     if (frozen_by_ == errc::stopping) {
         refuse(errc::stopping, "", " is stopping, send your changes to another node");
     }
+    if (frozen_by_ == errc::not_ready) {
+        refuse(errc::not_ready, "", " is a guest, and has not loaded yet: await node::caught_up() first");
+    }
+    if (codec::is_guest(self_.node)) {
+        refuse(errc::banned, "", " is a guest that the members have removed: start the process again");
+    }
     if (frozen_by_ == errc::stale) {
         refuse(errc::stale, "the members refuse ",
                ", whose data is outdated: restart it with an empty directory");

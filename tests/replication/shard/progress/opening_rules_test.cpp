@@ -70,6 +70,17 @@ BOOST_AUTO_TEST_CASE(an_empty_node_needs_a_source_or_the_word_of_all_nodes) {
     });
 }
 
+BOOST_AUTO_TEST_CASE(a_guest_needs_the_data_of_a_majority) {
+    check_all({
+        {"no list yet", {.has_waited = true, .guest = guest_start()}, awaited::majority()},
+        {"one of three",
+         {.emptiness = empty_start{.has_source = true}, .guest = guest_start{3, 1}},
+         awaited::majority{{3, 1}}},
+        {"two of three", {.emptiness = empty_start{.absent = {3}}, .guest = guest_start{3, 2}}},
+        {"two of four", {.guest = guest_start{4, 2}}, awaited::majority{{4, 2}}},
+    });
+}
+
 BOOST_AUTO_TEST_CASE(a_damaged_node_needs_half_of_all_members_as_witnesses) {
     check_all({
         {"the only member", {.damage = damaged_start()}, awaited::witnesses()},

@@ -28,9 +28,19 @@ inline constexpr std::uint64_t admin_node = ~std::uint64_t{0};
 /// (codec/schema/client.fbs).
 inline constexpr std::uint64_t client_node = admin_node - 1;
 
-/// True for the ids of admin clients, including clients. No member has such an id.
+/// The node id of an applicant: a process that asks for the identity of a guest. JSON numbers hold it exactly.
+inline constexpr std::uint64_t applicant_node = 9'000'000'000'000'000;
+
+/// The number of ids that members can lend to guests. These ids directly follow `applicant_node`.
+inline constexpr std::uint64_t guests_max = 200;
+
+[[nodiscard]] constexpr bool is_guest(std::uint64_t node) noexcept {
+    return node - (applicant_node + 1) < guests_max;
+}
+
+/// True for the ids of admin clients, including clients and applicants. No member has such an id.
 [[nodiscard]] constexpr bool is_admin_client(std::uint64_t node) noexcept {
-    return node >= client_node;
+    return node >= client_node || node == applicant_node;
 }
 
 /// Bits of welcome::features: the parts of the protocol that depend on the sender's configuration.

@@ -415,7 +415,7 @@ public:
     /// Continues as a later incarnation of the same node. Precondition: nothing is pending.
     void set_self(const crdt::replica_id& self) noexcept;
 
-    /// Makes local changes throw `why`, errc::fenced, banned or stopping, until thaw(). Deltas are still joined.
+    /// Makes local changes throw `why`, such as errc::stopping, until thaw(). Deltas are still joined.
     void freeze(errc why) noexcept;
     void thaw() noexcept;
 
