@@ -93,6 +93,14 @@ void on_three_nodes(program work) {
     BOOST_TEST(have_finished);
 }
 
+net::task<> serve_guest(net::loop& loop, std::string secret, program work, int& finished) {
+    node_options options{.cluster = "tea", .secret = secret};
+    options.peers = {"10.0.0.1:7900"};
+    options.is_guest = true;
+    node node(loop, co_await borrow_identity(options));
+    co_await net::when_any(finish(node, work, finished), node.run());
+}
+
 /// Waits, in simulated time, until the other nodes have made their writes and these have arrived.
 net::task<> settle() {
     co_await net::sleep_for(2s);
@@ -739,6 +747,18 @@ net::task<> until_stopped() {
 }
 
 } // namespace
+
+BOOST_AUTO_TEST_CASE(a_guest_joins_with_one_address) {
+    int finished = 0;
+    net::sim::world world(1);
+    for (int machines = 0; machines < 3; ++machines) {
+        world.add_node([&](net::sim::node& machine) { return serve(machine, work, finished); });
+    }
+    world.add_node([&](net::sim::node& machine) {
+        return serve_guest(machine.here(), "known to this test alone", work, finished);
+    });
+    BOOST_TEST(world.run_until([&] { return finished == 4; }, 60s));
+}
 
 BOOST_AUTO_TEST_CASE(datagrams_are_echoed) {
     net::loop loop;

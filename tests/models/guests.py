@@ -2,8 +2,6 @@
 """A model of the rules for guests: nodes that hold all objects, but never become members. It extends watermarks.py.
 Usage: guests.py [--long | SCHEDULES [FIRST_SEED]]
 
-The libraries have no guests yet, so no code follows these rules.
-
 Guests crash all the time, and one that is absent is expelled only after a while. So some guest is always absent, and no
 closing can wait for all of them. A closing therefore runs among the members alone. It also closes the origins of the
 guests that were expelled. Each rule has a name, by which it can be switched off.
@@ -32,6 +30,9 @@ must stay bounded while guests keep crashing.
 
 Simplifications: the record of the loans is never lost, and the members stay the same. The retirement of vector entries
 and the takeover of rights are left out; they must wait for the base like folds. A passing run is not a proof.
+
+The libraries call the base the *settled* closing, and choose the previous one: their closer waits until all guests have
+its horizon. In place of the floor, a guest loads from a majority.
 """
 import math
 import random

@@ -25,10 +25,13 @@ def check_manifest(cluster):
     guide = (ROOT / "docs/operating/kubernetes.md").read_text()
     edit = "sed " + re.search(r"^    sed -i (.*\\\n.*\.yaml)$", guide, re.M)[1]
     manifest = subprocess.run(edit, shell=True, cwd=ROOT, capture_output=True, text=True, check=True).stdout
-    arguments = [each.replace("/etc/phoenix", str(cluster.folder)).replace("$(POD_NAME)", "phoenix-0")
-                 .replace("--id-from-hostname", "--id=1") for each in re.findall(r"^ +- (--\S+)$", manifest, re.M)]
-    done = subprocess.run([cluster.program, *arguments, "--check-config"], capture_output=True, text=True)
-    expect(done.returncode == 0, f"expected the example to accept {arguments}, found {done.stderr}")
+    containers = re.findall(r"^ +args:\n((?: +(?:- --|#).*\n)+)", manifest, re.M)
+    expect(len(containers) == 2, f"expected the arguments of members and of guests, found {containers}")
+    for container in containers:
+        arguments = [each.replace("/etc/phoenix", str(cluster.folder)).replace("$(POD_NAME)", "phoenix-0")
+                     .replace("--id-from-hostname", "--id=1") for each in re.findall(r"- (--\S+)$", container, re.M)]
+        done = subprocess.run([cluster.program, *arguments, "--check-config"], capture_output=True, text=True)
+        expect(done.returncode == 0, f"expected the example to accept {arguments}, found {done.stderr}")
 
 
 def start_prometheus(cluster, nodes):
