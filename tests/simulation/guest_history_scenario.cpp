@@ -1,20 +1,21 @@
 // Measures whether the costs of guests follow their history. With default options, a guest comes each minute, increments a
 // counter at a majority, and goes; every second one crashes. The seed is the number of guests, in thousands.
 //
-// Each cost is the highest value during a hundred guests. At the end, it must be at most 1.2 times that after a thousand.
-// The heap is that of the whole simulator, which holds the three members.
+// Each cost is the mean during a hundred guests. At the end, it must be at most 1.2 times that after a thousand.
 #include "scenario_nodes.hpp"
 #include "scenarios.hpp"
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <chrono>
 #include <map>
 #include <string>
 #include <utility>
 
 #include <malloc.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 namespace phoenix::simulation {
 
@@ -41,9 +42,9 @@ public:
         for (std::uint64_t number = 1; number <= guests_ && !cluster_.has_failed(); ++number) {
             const net::nanoseconds next = world_.elapsed() + 1min;
             visit(number % 2 == 0);
-            if (number > guests_ - 100) {
+            if (number > guests_ - window) {
                 measure(late);
-            } else if (number > 900 && number <= 1000) {
+            } else if (number > 1000 - window && number <= 1000) {
                 measure(early);
             }
             world_.run_for(next - world_.elapsed());
@@ -53,10 +54,11 @@ public:
                                                       : fmt::format("{} guests count {}", guests_, count));
         std::map<std::string, std::uint64_t> tallies;
         for (const auto& [name, cost] : early) {
-            tallies[name + "_early"] = cost;
-            tallies[name + "_late"] = late[name];
+            tallies[name + "_early"] = cost / window;
+            tallies[name + "_late"] = late[name] / window;
             if (late[name] * 5 > cost * 6) {
-                cluster_.blame(fmt::format("{} has grown from {} to {}", name, cost, late[name]));
+                cluster_.blame(
+                    fmt::format("{} has grown from {} to {}", name, cost / window, late[name] / window));
             }
         }
         net::sim::outcome found = cluster_.conclude();
@@ -66,7 +68,10 @@ public:
     }
 
 private:
+    /// The sums over a window of guests.
     using costs = std::map<std::string, std::uint64_t>;
+
+    static constexpr std::uint64_t window = 100;
 
     test_node& add_machine(replication::node_options options) {
         test_node& added = cluster_.add();
@@ -90,20 +95,38 @@ private:
         cluster_.await([&guest] { return !guest.machine().is_up(); });
     }
 
-    void measure(costs& highest) {
-        const auto note = [&highest](const std::string& name, std::uint64_t cost) {
-            highest[name] = std::max(highest[name], cost);
-        };
+    void measure(costs& sums) {
         world_.run_for(20s);
         const std::uint64_t sent = world_.counted().bytes;
         world_.run_for(30s);
-        note("idle_bytes_per_second", (world_.counted().bytes - sent) / 30);
-        note("token_bytes", cluster_[2]->token().to_string().size());
-        note("vector_entries", cluster_[2]->status().has.size());
-        note("heap_bytes", ::mallinfo2().uordblks + ::mallinfo2().hblkhd);
-        for (const net::sim::stored_file& each : world_.list_files(cluster_.machine(2), "/data")) {
-            note("snapshot_bytes", each.path.contains("snapshot") ? each.used_bytes : 0);
+        sums["idle_bytes_per_second"] += (world_.counted().bytes - sent) / 30;
+        sums["token_bytes"] += cluster_[2]->token().to_string().size();
+        sums["vector_entries"] += cluster_[2]->status().has.size();
+        sums["snapshot_bytes"] += cluster_[2]->status().durability->snapshot_bytes;
+        sums["heap_bytes"] += heap_of(cluster_[2]);
+    }
+
+    /// Returns the bytes that the end of a process frees. A copy of the simulator tries that, so the run goes on.
+    [[nodiscard]] std::uint64_t heap_of(const test_node& member) {
+        const auto allocated = [] {
+            return ::mallinfo2().uordblks + ::mallinfo2().hblkhd;
+        };
+        void* const shared =
+            ::mmap(nullptr, sizeof(std::uint64_t), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+        auto* const freed = static_cast<std::uint64_t*>(shared);
+        const pid_t copy = ::fork();
+        if (copy == 0) {
+            const std::uint64_t before = allocated();
+            world_.kill(member.machine());
+            cluster_.await([&member] { return !member.machine().is_up(); });
+            *freed = before - allocated();
+            ::_exit(0);
         }
+        ::waitpid(copy, nullptr, 0);
+        const std::uint64_t bytes = *freed;
+        ::munmap(shared, sizeof(std::uint64_t));
+        cluster_.blame(bytes == 0 ? "the heap could not be measured" : "");
+        return bytes;
     }
 
     const std::uint64_t guests_;

@@ -64,7 +64,7 @@ private:
             note_failure(name, e.code(), e.what());
         }
         for (const net::endpoint& address : found) {
-            failures_[address.to_string()] = "no answer";
+            failures_.try_emplace(address.to_string(), "no answer");
             const result<> loan = co_await try_address(address);
             if (loan.error == errc::limit_exceeded) {
                 throw_error(errc::limit_exceeded, "joining as a guest: " + loan.reason);

@@ -19,6 +19,7 @@ net::task<> guest_stay::run() {
     while (!is_removed()) {
         // The acknowledgements of a member are forgotten when it restarts, so they are noted when its link ends.
         update_confirmed();
+        foreign_.clear();
         co_await shard_.ticked().until([this, seen = shard_.progress().link_changes()] {
             return is_removed() || shard_.progress().link_changes() != seen;
         });
@@ -30,26 +31,29 @@ net::task<> guest_stay::run() {
     throw_error(
         errc::banned,
         fmt::format("{}. {}. Start the process again, so that it becomes a new guest",
-                    foreign_address_.empty()
-                        ? "the members have removed this guest, which was cut off or paused for too long"
-                        : "the cluster of this guest is gone: another one runs at " + foreign_address_,
+                    is_cluster_gone_
+                        ? "the cluster of this guest is gone: another one runs at " + *foreign_.begin()
+                        : "the members have removed this guest, which was cut off or paused for too long",
                     has_lost_writes_ ? "It has unconfirmed writes, which may be lost"
                                      : "It has no unconfirmed writes"));
 }
 
 bool guest_stay::is_removed() const noexcept {
-    return !shard_.is_stopping() && (incarnations_.is_retired() || !foreign_address_.empty() ||
+    return !shard_.is_stopping() && (incarnations_.is_retired() || is_cluster_gone_ ||
                                      shard_.delta().rejoin().retired().has_refused());
 }
 
-void guest_stay::mismatched(const greeting& met, const std::string& address) {
+void guest_stay::meet_other_cluster(const std::string& address, const std::vector<target_status>& peers) {
+    foreign_.insert(address);
+    // One such address may have been given to a twin, while the members are only cut off.
+    const auto is_foreign = [this](const target_status& each) {
+        return each.is_spare || foreign_.contains(each.address);
+    };
     const auto is_linked = [this](node_id member) {
         return shard_.others().is_linked(member);
     };
-    if (met.is_proven && met.refusal->reason() == close_reason::founded_apart &&
-        std::ranges::none_of(shard_.others().other_members(), is_linked)) {
-        foreign_address_ = address;
-    }
+    is_cluster_gone_ = std::ranges::all_of(peers, is_foreign) &&
+                       std::ranges::none_of(shard_.others().other_members(), is_linked);
 }
 
 bool guest_stay::update_confirmed() {

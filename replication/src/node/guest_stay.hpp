@@ -9,11 +9,12 @@
 
 #include "node/incarnation_keeper.hpp"
 #include "shard/shard.hpp"
-#include "transport/handshaker.hpp"
 #include "transport/rpc_service.hpp"
 
 #include <cstdint>
+#include <set>
 #include <string>
+#include <vector>
 
 namespace phoenix::replication::detail {
 
@@ -27,8 +28,8 @@ public:
     /// Throws errc::banned once this process can never exchange data again.
     [[nodiscard]] net::task<> run();
 
-    /// Must be called if the node at an address of node_options::peers has other settings. Needs a tick afterwards.
-    void mismatched(const greeting& met, const std::string& address);
+    /// Must be called if the node at one of the `peers` has another cluster id. Needs a tick afterwards.
+    void meet_other_cluster(const std::string& address, const std::vector<target_status>& peers);
 
     /// Waits until a majority has the writes of this guest. Precondition: it makes no more.
     [[nodiscard]] net::task<> hand_over(net::monotonic_time deadline);
@@ -49,8 +50,9 @@ private:
     shard& shard_;
     incarnation_keeper& incarnations_;
     rpc_service& calls_;
-    /// The address at which another cluster has replaced that of this guest; empty if none has.
-    std::string foreign_address_;
+    /// The addresses at which other clusters have answered since the links last changed.
+    std::set<std::string> foreign_;
+    bool is_cluster_gone_ = false;
     std::uint64_t confirmed_ = 0;
     bool has_lost_writes_ = false;
 };

@@ -393,6 +393,8 @@ private:
              groups.tested_groups(page * groups_per_health_page, groups_per_health_page)) {
             if (++listed; each.is_reported) {
                 report.groups.push_back(group_report_of(each, groups.has_damaged_files()));
+                report.groups.back().is_in_memory =
+                    groups.options().directory.empty() && each.status.name != list_keeper::group_name;
             }
         }
         std::size_t shards = 0;

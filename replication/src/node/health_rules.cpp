@@ -493,6 +493,7 @@ private:
                                                worst.alive.size(), worst.all.size(), named(missing)));
             }
         }
+        protect_last_copy(name, seen);
         const bool commits = std::ranges::any_of(
             seen, [](const auto& each) { return each.second->can_vote && each.second->obstacle.empty(); });
         for (const auto& [node, own] : seen) {
@@ -508,6 +509,21 @@ private:
             }
         }
         return found;
+    }
+
+    /// Once its last copy is gone, a group looks like a new one, and bootstrap_expect would create it empty.
+    void protect_last_copy(const std::string& name, const views<group_report>& seen) {
+        const nodes copies = keep_if(ids_, [&](node_id node) {
+            return is_alive(node) && seen.contains(node) && !seen.at(node)->voters.empty();
+        });
+        for (const node_id node : copies) {
+            if (ids_.size() > 1 && seen.at(node)->is_in_memory && remaining(copies, node).empty()) {
+                forbid_stop(node,
+                            fmt::format("it has the last copy of the Raft group {}, and no disk: wait until "
+                                        "another member has it, or recover the group here",
+                                        name));
+            }
+        }
     }
 
     [[nodiscard]] quorum quorum_of(const nodes& voters, const views<group_report>& seen) const {

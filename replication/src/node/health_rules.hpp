@@ -70,6 +70,8 @@ struct group_report {
     std::string alarm = {};
     /// True if the reporting node may have data of the group that it cannot read. So the group is not simply a new one.
     bool may_hide_data = false;
+    /// True if the group is one of the program, and the reporting node has no disk for it.
+    bool is_in_memory = false;
 };
 
 struct shard_report {

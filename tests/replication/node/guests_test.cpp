@@ -259,8 +259,8 @@ BOOST_FIXTURE_TEST_CASE(groups_and_keyspaces_work_on_guests_and_give_them_no_par
     for (const std::string item : {"tea", "milk"}) {
         const test_node& guest = until_ready(at(4));
         raft::kv map = guest->open_kv("map");
-        BOOST_TEST(await(guest, map.put("item", item, 20s)).reason == "");
-        BOOST_TEST(await(guest, map.read("item")).value->value == item);
+        BOOST_TEST(await(guest, map.put("item", item, call_options(20s))).reason == "");
+        BOOST_TEST(await(guest, map.read("item")).value.found.value().value == item);
         BOOST_TEST(await(guest, spaces[guest.get()]->read<names>("cart", by_majority)).reason == "");
         world.run_for(5s);
         const cluster_health health = await(1, check_health(*at(1)));
@@ -326,7 +326,8 @@ BOOST_AUTO_TEST_CASE(fifty_guests_of_which_ten_are_paused_delay_no_majority) {
         }
         return slowest.count();
     };
-    const auto without_guests = slowest_write(cluster[2]);
+    // The simulator delivers the messages of one moment a nanosecond apart.
+    const auto without_guests = slowest_write(cluster[2]) + 100;
     while (cluster.nodes().size() < 53) {
         cluster.add_guest();
     }
@@ -376,10 +377,10 @@ BOOST_AUTO_TEST_CASE(a_guest_that_vanishes_troubles_nobody_and_is_removed_after_
 }
 
 BOOST_FIXTURE_TEST_CASE(no_guest_is_removed_for_the_faults_of_members, guest_lab) {
-    const test_node& guest = ready_guest();
-    // The guest reaches one member, which relays nothing.
+    // Only the guest can dial the first member, so that one is no relay.
     at(1).options.address = "";
-    restart(at(1));
+    at(2).options.peers = at(3).options.peers = {address_of(2), address_of(3)};
+    const test_node& guest = ready_guest();
     cut_link(4, 2);
     cut_link(4, 3);
     world.run_for(2min);

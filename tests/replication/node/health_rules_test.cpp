@@ -102,6 +102,16 @@ BOOST_AUTO_TEST_CASE(a_node_without_its_directory_may_stop_only_if_a_majority_of
     BOOST_TEST(stop_permissions(reports) == "nnn");
 }
 
+BOOST_AUTO_TEST_CASE(the_last_copy_of_a_group_may_stop_only_if_it_is_on_a_disk) {
+    auto reports = healthy_reports(2);
+    reports[1].groups[0].is_in_memory = true;
+    BOOST_TEST(stop_permissions(reports) == "yy");
+    reports[2].groups[0] = {.name = "locks", .is_in_memory = true};
+    BOOST_TEST(stop_permissions(reports) == "ny");
+    reports[1].groups[0].is_in_memory = false;
+    BOOST_TEST(stop_permissions(reports) == "yy");
+}
+
 BOOST_AUTO_TEST_CASE(a_pair_can_be_restarted_but_not_while_one_is_loading) {
     auto reports = healthy_reports(2);
     BOOST_TEST(to_string(judge_health(1, reports).level) == "ok");

@@ -33,8 +33,6 @@ struct wanted_members {
 
     /// The leader, and the members that are linked to it, ascending.
     std::vector<candidate> linked = {};
-    /// The guests that are linked to the leader. They become learners, and never vote.
-    std::vector<node_id> guests = {};
     /// Returns true for a node that must leave the group.
     std::function<bool(node_id)> is_former = {};
     std::size_t voters_max = 0;
@@ -42,6 +40,8 @@ struct wanted_members {
     bool adds_learners = true;
     /// Returns the zone of a node, or nothing if it is not known yet. A node with the zone 0 shares it with no other.
     std::function<std::optional<std::uint64_t>(node_id)> zone_of = {};
+    /// The guests that are linked to the leader. They become learners, and never vote.
+    std::vector<node_id> guests = {};
 };
 
 struct member_change {
