@@ -111,6 +111,12 @@ void ack_compactor::write_identity(const identity& replica) {
         next_ = static_cast<std::size_t>(found - sorted_.begin()) + 1;
         return write(2 * std::uint64_t{*found} + 2);
     }
+    if (slots_.size() == ack_slots_max && ++misses_ > ack_slots_max) {
+        slots_.clear();
+        sorted_.clear();
+        next_ = misses_ = 0;
+        found = sorted_.end();
+    }
     const bool has_room = slots_.size() < ack_slots_max;
     write(has_room ? 2 * slots_.size() + 1 : 0);
     write(replica.node);
@@ -179,6 +185,9 @@ identity ack_expander::read_identity(detail::varint_reader& in) {
                            code / 2 - 1);
         }
         return slots_[code / 2 - 1];
+    }
+    if (code == 1 && slots_.size() == ack_slots_max) {
+        slots_.clear();
     }
     // A new slot states its index. If a frame were lost, later slots would otherwise stand for wrong identities.
     if (code != 0 && code / 2 != slots_.size()) {

@@ -60,6 +60,26 @@ BOOST_AUTO_TEST_CASE(known_identities_and_unchanged_fields_are_left_out) {
     BOOST_CHECK_THROW(static_cast<void>(ack_expander().expand(second.payload(), {})), std::system_error);
 }
 
+BOOST_AUTO_TEST_CASE(processes_that_have_ended_give_up_their_slots) {
+    constexpr std::uint64_t processes = 50;
+    ack_compactor compactor;
+    ack_expander expander;
+    std::size_t bytes = 0;
+    std::size_t entries = 0;
+    ack sent;
+    for (std::uint64_t number = 1; number <= 5 * ack_slots_max; ++number) {
+        sent.has.push_back({{7, 1'700'000'000'000'000 + number}, 1});
+        if (sent.has.size() > processes) {
+            sent.has.erase(sent.has.begin());
+        }
+        const frame compact = compactor.compact(sent, {});
+        BOOST_TEST_REQUIRE((expander.expand(compact.payload(), {}) == sent), "process " << number);
+        bytes += compact.payload().size();
+        entries += sent.has.size();
+    }
+    BOOST_TEST(bytes < 4 * entries);
+}
+
 BOOST_AUTO_TEST_CASE(only_a_receipt_stays_plain) {
     const auto stays_plain = [](const ack& message) {
         return ack_compactor().compact_unless_receipt(encode(message), {}).kind() == frame_kind::ack;

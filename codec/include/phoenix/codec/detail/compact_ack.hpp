@@ -23,7 +23,8 @@
 
 namespace phoenix::codec {
 
-/// Maximum number of identities that get a slot on one connection. Further ones are spelled out each time.
+/// Maximum number of identities that have a slot on one connection. Further ones are spelled out each time. After as many
+/// of these, all slots are freed, since most may belong to processes that have ended.
 inline constexpr std::size_t ack_slots_max = 1024;
 
 namespace detail {
@@ -55,6 +56,8 @@ private:
     std::vector<std::uint16_t> sorted_;
     /// The position in `sorted_` after the last identity. Vectors are ascending, so the next one is often there.
     std::size_t next_ = 0;
+    /// The number of times that an identity has found all slots taken.
+    std::size_t misses_ = 0;
     /// Kept between calls, so that its memory is reused.
     std::vector<std::byte> payload_;
 };
