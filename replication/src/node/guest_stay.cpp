@@ -5,6 +5,7 @@
 #include <phoenix/replication/error.hpp>
 
 #include "node/guest_methods.hpp"
+#include "telemetry/metric_names.hpp"
 
 #include <fmt/format.h>
 
@@ -28,14 +29,21 @@ net::task<> guest_stay::run() {
     shard_.objects().freeze(errc::banned);
     shard_.close_batch();
     has_lost_writes_ = !update_confirmed();
-    throw_error(
-        errc::banned,
-        fmt::format("{}. {}. Start the process again, so that it becomes a new guest",
-                    is_cluster_gone_
-                        ? "the cluster of this guest is gone: another one runs at " + *foreign_.begin()
-                        : "the members have removed this guest, which was cut off or paused for too long",
-                    has_lost_writes_ ? "It has unconfirmed writes, which may be lost"
-                                     : "It has no unconfirmed writes"));
+    throw_error(errc::banned, fmt::format("{}. {}. Start the process again, so that it becomes a new guest",
+                                          describe_removal(),
+                                          has_lost_writes_ ? "It has unconfirmed writes, which may be lost"
+                                                           : "It has no unconfirmed writes"));
+}
+
+std::string guest_stay::describe_removal() const {
+    if (is_cluster_gone_) {
+        return "the cluster of this guest is gone: another one runs at " + *foreign_.begin();
+    }
+    if (!shard_.progress().has_opened()) {
+        return "the members have removed this guest before it had loaded. " +
+               (refusal_.empty() ? "Its log says why" : "Its links were refused: " + refusal_);
+    }
+    return "the members have removed this guest, which was cut off or paused for too long";
 }
 
 bool guest_stay::is_removed() const noexcept {
@@ -43,7 +51,13 @@ bool guest_stay::is_removed() const noexcept {
                                      shard_.delta().rejoin().retired().has_refused());
 }
 
-void guest_stay::meet_other_cluster(const std::string& address, const std::vector<target_status>& peers) {
+void guest_stay::meet_mismatch(const handshake_refused& why, const std::string& address,
+                               const std::vector<target_status>& peers) {
+    // The text may come from an unauthenticated peer.
+    refusal_ = telemetry::printable_label(why.what());
+    if (why.reason() != close_reason::founded_apart) {
+        return;
+    }
     foreign_.insert(address);
     // One such address may have been given to a twin, while the members are only cut off.
     const auto is_foreign = [this](const target_status& each) {

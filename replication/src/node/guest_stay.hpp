@@ -9,6 +9,7 @@
 
 #include "node/incarnation_keeper.hpp"
 #include "shard/shard.hpp"
+#include "transport/handshake.hpp"
 #include "transport/rpc_service.hpp"
 
 #include <cstdint>
@@ -28,8 +29,9 @@ public:
     /// Throws errc::banned once this process can never exchange data again.
     [[nodiscard]] net::task<> run();
 
-    /// Must be called if the node at one of the `peers` has another cluster id. Needs a tick afterwards.
-    void meet_other_cluster(const std::string& address, const std::vector<target_status>& peers);
+    /// Must be called if the settings of the node at one of the `peers` do not match. Needs a tick afterwards.
+    void meet_mismatch(const handshake_refused& why, const std::string& address,
+                       const std::vector<target_status>& peers);
 
     /// Waits until a majority has the writes of this guest. Precondition: it makes no more.
     [[nodiscard]] net::task<> hand_over(net::monotonic_time deadline);
@@ -42,6 +44,7 @@ public:
 
 private:
     [[nodiscard]] bool is_removed() const noexcept;
+    [[nodiscard]] std::string describe_removal() const;
     /// Returns true if a majority has confirmed all batches of this guest, now or at an earlier call.
     bool update_confirmed();
     [[nodiscard]] net::task<> tell_of_end(node_id member);
@@ -53,6 +56,8 @@ private:
     /// The addresses at which other clusters have answered since the links last changed.
     std::set<std::string> foreign_;
     bool is_cluster_gone_ = false;
+    /// The reason of the last mismatch.
+    std::string refusal_;
     std::uint64_t confirmed_ = 0;
     bool has_lost_writes_ = false;
 };

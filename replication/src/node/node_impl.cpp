@@ -658,8 +658,8 @@ std::uint64_t node_impl::kept_time() const {
 // --- The cluster and its members.
 
 void node_impl::mismatched(const greeting& met, const std::string& address) {
-    if (is_guest() && met.refusal->reason() == close_reason::founded_apart) {
-        stay_.meet_other_cluster(address, mesh_.targets());
+    if (is_guest()) {
+        stay_.meet_mismatch(*met.refusal, address, mesh_.targets());
         work_.set();
     }
     if (admission_.mismatched(met, address)) {

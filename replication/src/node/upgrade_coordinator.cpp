@@ -126,7 +126,8 @@ net::task<bool> upgrade_coordinator::convert() {
         if (declared.previous_shape && !formats_.is_pending(name) &&
             !std::ranges::binary_search(formats_.marks(), format_mark::converted(name, declared.version))) {
             finalized.push_back(&declared);
-            are_converted = (!declared.convert || declared.convert()) && are_converted;
+            are_converted =
+                (!declared.convert || declared.convert()) && !awaits_guests(declared) && are_converted;
         }
     }
     if (finalized.empty() || !are_converted || !shard_.is_current() || !placed_.pass_barrier()) {
@@ -138,6 +139,13 @@ net::task<bool> upgrade_coordinator::convert() {
     if (!complete || (log_ != nullptr && log_->has_outdated_files())) {
         co_return false;
     }
+    if (codec::is_guest(members_.self())) {
+        // No member asks a guest. So its mark must tell them that they have its batches.
+        write_tracker& writes = shard_.writes();
+        if (!co_await writes.write_barrier(writes.mark(), consistency_level::all, upgrade_barrier_timeout)) {
+            co_return false;
+        }
+    }
     for (const format_declaration* const each : finalized) {
         formats_.set_converted(*each);
         loop_.log(
@@ -147,6 +155,18 @@ net::task<bool> upgrade_coordinator::convert() {
             {{"node", members_.self()}, {"format", each->name}});
     }
     co_return true;
+}
+
+bool upgrade_coordinator::is_converting(node_id node, const format_declaration& declared) const {
+    return members_.has_mark(node, format_mark::converts(declared.name, declared.version)) &&
+           !members_.has_mark(node, format_mark::converted(declared.name, declared.version));
+}
+
+bool upgrade_coordinator::awaits_guests(const format_declaration& declared) const {
+    return !codec::is_guest(members_.self()) &&
+           std::ranges::any_of(members_.guests(), [&](const crdt::replica_id& guest) {
+               return is_converting(guest.node, declared);
+           });
 }
 
 bool upgrade_coordinator::has_pending() const {
@@ -178,10 +198,7 @@ std::vector<upgrade_status> upgrade_coordinator::status() const {
         }
         upgrade_status upgrade{name, declared.version, !formats_.is_pending(name)};
         for (const node_id node : nodes) {
-            const bool is_converting =
-                members_.has_mark(node, format_mark::converts(name, declared.version)) &&
-                !members_.has_mark(node, format_mark::converted(name, declared.version));
-            if (upgrade.is_finalized ? is_converting : !knows(node, declared)) {
+            if (upgrade.is_finalized ? is_converting(node, declared) : !knows(node, declared)) {
                 upgrade.awaited.push_back(node);
             }
         }

@@ -46,6 +46,9 @@ public:
 
 private:
     [[nodiscard]] bool has_pending() const;
+    [[nodiscard]] bool is_converting(node_id node, const format_declaration& declared) const;
+    /// True on a member while a guest may still bring batches in the previous version.
+    [[nodiscard]] bool awaits_guests(const format_declaration& declared) const;
     [[nodiscard]] bool knows(node_id node, const format_declaration& declared) const;
     /// Rejects unless all members are known to have all new versions.
     [[nodiscard]] result<> check_members() const;

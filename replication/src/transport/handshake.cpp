@@ -228,14 +228,17 @@ std::vector<codec::frame> handshake::parting(const handshake_refused& why) const
 
 std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
     auto theirs = codec::decode<codec::welcome>(frame.payload(), options_.handshake_limits());
-    check_formats(theirs);
-    check_admission(theirs);
+    peer_.receiver_ban =
+        theirs.terms.has(codec::admission_terms::has_receiver_ban) ? theirs.terms.receiver_ban : 0;
+    // The members may have been upgraded since they removed a guest. It must still hear of that, or it would never end.
+    if (!codec::is_guest(options_.self.node) || peer_.receiver_ban < options_.self.incarnation) {
+        check_formats(theirs);
+        check_admission(theirs);
+    }
     peer_.software = std::move(theirs.software);
     peer_.features = theirs.features;
     peer_.first_incarnation =
         codec::is_guest(peer_.replica.node) ? peer_.replica.incarnation : theirs.terms.first_incarnation;
-    peer_.receiver_ban =
-        theirs.terms.has(codec::admission_terms::has_receiver_ban) ? theirs.terms.receiver_ban : 0;
     peer_.has_former_cluster = theirs.terms.has(codec::admission_terms::has_former_cluster);
     peer_.is_former_cluster_checked = terms_.has(codec::admission_terms::has_former_cluster);
     peer_.receiver_first_incarnation = theirs.receiver_first_incarnation;

@@ -26,12 +26,14 @@ constexpr std::size_t spliced_backlog_max = 64UL * 1024;
 
 relay::relay(mesh_state& state) noexcept : state_(state), budget_(state.loop, spliced_bytes_a_turn) {}
 
-bool relay::is_full() const noexcept {
-    return splices_.size() >= state_.options.splices_max;
+bool relay::has_room_for(node_id first, node_id second) const noexcept {
+    const bool are_guests = codec::is_guest(first) && codec::is_guest(second);
+    return splices_.size() < state_.options.splices_max / (are_guests ? 2 : 1);
 }
 
 relay::offer relay::open(node_id first, node_id second) {
-    PHOENIX_ASSERT(!is_full(), "the number of splices stays within its limit", splices_.size());
+    PHOENIX_ASSERT(has_room_for(first, second), "the number of splices stays within its limit",
+                   splices_.size());
     const auto added = std::make_shared<splice>();
     added->ends = {first, second};
     for (digest256& each : added->tickets) {

@@ -51,10 +51,11 @@ public:
     relay(const relay&) = delete;
     relay& operator=(const relay&) = delete;
 
-    [[nodiscard]] bool is_full() const noexcept;
+    /// Pairs of guests, which are numerous, leave half of the splices to the members.
+    [[nodiscard]] bool has_room_for(node_id first, node_id second) const noexcept;
 
-    /// Begins a splice. It ends unless both nodes connect within session_options::connect_deadline. Precondition: not
-    /// is_full().
+    /// Begins a splice. It ends unless both nodes connect within session_options::connect_deadline. Precondition:
+    /// has_room_for().
     [[nodiscard]] offer open(node_id first, node_id second);
 
     [[nodiscard]] bool expects_tickets() const noexcept;

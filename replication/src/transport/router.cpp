@@ -245,7 +245,7 @@ void router::serve_as_relay(node_id sender, codec::route message) {
     session* const origin = neighbour(node_id(message.origin));
     session* const target = neighbour(node_id(message.target));
     if (origin == nullptr || target == nullptr || !origin->routes() || !target->routes() ||
-        relay_.is_full()) {
+        !relay_.has_room_for(node_id(message.origin), node_id(message.target))) {
         return;
     }
     if (message.step == probe && sender == message.origin) {

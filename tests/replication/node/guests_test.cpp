@@ -6,6 +6,7 @@
 #include <phoenix/replication/raft/kv.hpp>
 
 #include "../../support/test_cluster.hpp"
+#include "../shard/store/tally.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -15,6 +16,7 @@
 #include <functional>
 #include <map>
 #include <set>
+#include <span>
 #include <string>
 #include <system_error>
 #include <utility>
@@ -271,6 +273,32 @@ BOOST_FIXTURE_TEST_CASE(groups_and_keyspaces_work_on_guests_and_give_them_no_par
     }
 }
 
+BOOST_FIXTURE_TEST_CASE(a_guest_follows_a_group_that_was_created_anew, guest_lab) {
+    test_node& guest = new_guest();
+    for (test_node& each : nodes()) {
+        each.options.directory.clear();
+        each.on_start = [](node& started) {
+            static_cast<void>(started.open_kv("map"));
+        };
+    }
+    until_ready(guest);
+    std::string seen;
+    guest.keep<subscription>(guest->open_kv("map").on_change(
+        "tea", [&seen](std::span<const raft::kv::event> events) { seen = events.back().value; }));
+    BOOST_TEST_REQUIRE(await(guest, guest->open_kv("map").put("tea", "old")).is_ok());
+    BOOST_TEST_REQUIRE(await(guest, guest->open_kv("map").put("milk", "old")).is_ok());
+    restart_at_once(at(1));
+    restart_at_once(at(2));
+    until_ready(at(1));
+    until_ready(at(2));
+    restart_at_once(at(3));
+    world.run_for(1min);
+    BOOST_TEST_REQUIRE(await(1, at(1)->open_kv("map").put("tea", "new")).is_ok());
+    BOOST_TEST(await(guest, guest->open_kv("map").put("rice", "new")).reason == "");
+    BOOST_TEST(seen == "new");
+    BOOST_TEST(!await(guest, guest->open_kv("map").read("milk", consistency_level::local)).value.found);
+}
+
 BOOST_FIXTURE_TEST_CASE(agents_work_on_guests, guest_lab) {
     new_guest();
     new_guest();
@@ -339,6 +367,33 @@ BOOST_AUTO_TEST_CASE(fifty_guests_of_which_ten_are_paused_delay_no_majority) {
     }
     BOOST_TEST(slowest_write(cluster[2]) <= without_guests);
     BOOST_TEST(slowest_write(cluster[4]) <= without_guests);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_paused_guest_throttles_no_writer, guest_lab) {
+    at(1).options.slow_peers.lag_max = 100ms;
+    const test_node& guest = ready_guest();
+    world.pause(guest.machine(), 10s);
+    insert(at(1), "ann");
+    world.run_for(500ms);
+    const net::nanoseconds began = world.elapsed();
+    await(1, at(1)->throttle());
+    BOOST_TEST((world.elapsed() - began < 1ms));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_conversion_ends_only_after_the_members_have_the_old_writes_of_guests, guest_lab) {
+    test_node& guest = new_guest();
+    for (test_node& each : nodes()) {
+        each.types.add<tally, crdt::grow_counter>("tally", 2);
+    }
+    until_ready(guest);
+    await([this] { return at(1)->status().upgrades.at(0).awaited.empty(); });
+    partition({4});
+    guest->open<tally>("hits").update([](auto& state, auto& me) { return state.add_to_total(me, 4); });
+    BOOST_TEST(!await(1, at(1)->admin().finalize_upgrade(5s)).is_ok());
+    BOOST_TEST(at(1)->status().upgrades.at(0).awaited.size() == 4U);
+    heal();
+    await([this] { return at(1)->status().upgrades.empty(); });
+    BOOST_TEST(at(3)->open<tally>("hits")->value() == 4U);
 }
 
 // --- Going.
@@ -420,6 +475,31 @@ BOOST_AUTO_TEST_CASE(a_removed_guest_says_whether_it_had_unconfirmed_writes_and_
         BOOST_TEST(lab.stopped.is_ok() == !writes);
         BOOST_TEST(lab[1]->status().objects == 0U);
     }
+}
+
+BOOST_FIXTURE_TEST_CASE(a_removed_guest_ends_even_if_it_lacks_a_type_of_the_members, guest_lab) {
+    const test_node& guest = ready_guest();
+    partition({4});
+    for (std::size_t each = 1; each <= 3; ++each) {
+        at(each).types.add<tally>("added");
+        restart(at(each));
+        until_ready(at(each));
+    }
+    await([this] { return guests_at(1) == 0; });
+    at(1)->open<tally>("hits").update([](auto& state, auto& me) { return state.add_to_total(me, 1); });
+    heal();
+    await([&guest] { return !guest.machine().is_up(); });
+    BOOST_TEST(error.contains("the members have removed this guest"), error);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_guest_that_no_member_accepts_ends_with_their_reason, guest_lab) {
+    settle();
+    test_node& guest = new_guest();
+    guest.types = {};
+    guest.types.add<counter>("total");
+    world.run_for(3min);
+    BOOST_TEST(error.contains("before it had loaded"), error);
+    BOOST_TEST(error.contains("type"), error);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_guest_with_a_write_that_a_closing_has_excluded_is_removed, guest_lab) {

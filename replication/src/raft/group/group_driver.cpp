@@ -41,7 +41,11 @@ void group_driver::receive(const message& received, std::uint64_t cluster_id) {
     // Two groups of one name count their terms and indexes independently. Raft would take their different entries for
     // equal ones, or let the later term overwrite the other group's committed log.
     const bool is_foreign = own != 0 && cluster_id != 0 && own != cluster_id;
-    if (is_foreign && cluster_id == group_.preferred_cluster_id && (log_ != nullptr || group_.keeps_list())) {
+    const bool is_preferred =
+        cluster_id == group_.preferred_cluster_id && (log_ != nullptr || group_.keeps_list());
+    // A guest has no operator, and its copy counts for nothing. So it follows whichever group has a leader.
+    const bool is_guest_astray = codec::is_guest(group_.context().self.node) && !group_.core().leader();
+    if (is_foreign && (is_preferred || is_guest_astray)) {
         // Only a leader shows that the other group works, and that it wants this node as a member.
         if (std::holds_alternative<append_request>(received.body)) {
             group_.discard(fmt::format("node {} leads the group that replaces it", received.from.node));

@@ -790,6 +790,11 @@ std::string hosted_group::diagnose() const {
     }
     const configuration& members = core_->log().members();
     if (members.voters.empty()) {
+        if (has_data()) {
+            return "this node has heard from a member of the group, but has not received the group yet. If "
+                   "all "
+                   "of its copies are lost, call group::discard() here, and restart this node";
+        }
         const std::string advice = context_.options.bootstrap_expect == 0
                                        ? ". In a new cluster, set bootstrap_expect, or bootstrap by hand"
                                        : "";

@@ -313,7 +313,7 @@ void causal_service_impl::draft_checkpoint() {
         const bool has_lost_operations = !log().reaches(delivered());
         // A member that was removed for its bugs may have given another node a version of its operation that fails.
         const auto is_of_banned_node = [this](const crdt::version_vector::entry& each) {
-            return each.counter > covered_.at(each.replica) &&
+            return each.counter > covered_.at(each.replica) && !codec::is_guest(each.replica.node) &&
                    shard_.others().members().is_banned(each.replica.node);
         };
         if (has_lost_operations) {

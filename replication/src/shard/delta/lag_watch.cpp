@@ -44,7 +44,7 @@ net::monotonic_time lag_watch::serve(net::monotonic_time now) {
         since_ = std::max(since_, log.evicted_after(self, has).value_or(now));
     }
     log_growth(now - since_, made - has);
-    if (limit.count() == 0 || awaited_) {
+    if (limit.count() == 0 || awaited_ || to_.is_guest()) {
         return net::no_deadline;
     }
     const net::monotonic_time stalled =
