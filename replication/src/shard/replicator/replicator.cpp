@@ -290,8 +290,14 @@ void replicator::trim_log(net::monotonic_time now) {
     if (!objects_.skipped_types().empty()) {
         return;
     }
+    // Otherwise, a quiet node would fill the log with the batches of its own collections.
+    constexpr net::nanoseconds age_kept = std::chrono::hours(12);
     batch_vector held;
-    joined_.log.trim(options_.buffer_bytes_kept, [&](const crdt::replica_id& origin, std::uint64_t number) {
+    joined_.log.trim(0, [&](const crdt::replica_id& origin, std::uint64_t number) {
+        if (joined_.log.bytes() <= options_.buffer_bytes_kept &&
+            now - joined_.log.by_origin().at(origin).front().arrived < age_kept) {
+            return false;
+        }
         if (held.at(origin) == 0) {
             held.advance(origin, last_unneeded(origin));
         }
