@@ -66,10 +66,11 @@ void list_exchange::adopt(codec::raft_member_list list, protocol_output& out) {
     is_unsettled_ = true;
     node_->adopt(current_);
     if (current_.number != 0) {
-        out.log(has_same_members ? net::log_level::debug : net::log_level::info, "member_list_adopted",
-                fmt::format("member list {} has {} members{}", current_.number, count_members(current_),
-                            has_member(current_, self_) ? "" : ", but not this node"),
-                {{"list", current_.number}, {"members", count_members(current_)}});
+        out.log(
+            has_same_members ? net::log_level::debug : net::log_level::info, "member_list_adopted",
+            fmt::format("member list {} has {} members{}", current_.number, count_members(current_),
+                        has_member(current_, self_) || codec::is_guest(self_) ? "" : ", but not this node"),
+            {{"list", current_.number}, {"members", count_members(current_)}});
     }
 }
 

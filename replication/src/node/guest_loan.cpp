@@ -31,6 +31,7 @@ public:
         const session_options pacing = session_options_of(options_);
         for (backoff pauses(loop_, pacing.first_pause, pacing.longest_pause);;) {
             may_retry_ = false;
+            const std::map<std::string, std::string> before = failures_;
             for (const std::string& name : options_.peers) {
                 if (co_await try_name(name)) {
                     co_return;
@@ -39,12 +40,16 @@ public:
             if (!may_retry_) {
                 throw_error(errc::refused, describe_failures());
             }
+            if (failures_ != before) {
+                loop_.log(net::log_level::warning, detail::node_component, "guest_waiting",
+                          describe_failures() + "; trying again");
+            }
             co_await net::sleep_for(pauses.next());
         }
     }
 
     [[nodiscard]] std::string describe_failures() const {
-        std::string text = "joining as a guest: expected a member that reaches a majority";
+        std::string text = "joining as a guest: no member has admitted this process";
         for (const auto& [address, failure] : failures_) {
             text += fmt::format("; {}: {}", address, failure);
         }

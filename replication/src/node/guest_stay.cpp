@@ -17,11 +17,14 @@
 namespace phoenix::replication::detail {
 
 net::task<> guest_stay::run() {
+    // A ban closes the node again.
+    bool has_loaded = false;
     while (!is_removed()) {
         // The acknowledgements of a member are forgotten when it restarts, so they are noted when its link ends.
         update_confirmed();
         foreign_.clear();
-        co_await shard_.ticked().until([this, seen = shard_.progress().link_changes()] {
+        co_await shard_.ticked().until([&, seen = shard_.progress().link_changes()] {
+            has_loaded = has_loaded || shard_.progress().has_opened();
             return is_removed() || shard_.progress().link_changes() != seen;
         });
     }
@@ -30,16 +33,16 @@ net::task<> guest_stay::run() {
     shard_.close_batch();
     has_lost_writes_ = !update_confirmed();
     throw_error(errc::banned, fmt::format("{}. {}. Start the process again, so that it becomes a new guest",
-                                          describe_removal(),
+                                          describe_removal(has_loaded),
                                           has_lost_writes_ ? "It has unconfirmed writes, which may be lost"
                                                            : "It has no unconfirmed writes"));
 }
 
-std::string guest_stay::describe_removal() const {
+std::string guest_stay::describe_removal(bool has_loaded) const {
     if (is_cluster_gone_) {
         return "the cluster of this guest is gone: another one runs at " + *foreign_.begin();
     }
-    if (!shard_.progress().has_opened()) {
+    if (!has_loaded) {
         return "the members have removed this guest before it had loaded. " +
                (refusal_.empty() ? "Its log says why" : "Its links were refused: " + refusal_);
     }

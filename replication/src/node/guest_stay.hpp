@@ -44,7 +44,7 @@ public:
 
 private:
     [[nodiscard]] bool is_removed() const noexcept;
-    [[nodiscard]] std::string describe_removal() const;
+    [[nodiscard]] std::string describe_removal(bool has_loaded) const;
     /// Returns true if a majority has confirmed all batches of this guest, now or at an earlier call.
     bool update_confirmed();
     [[nodiscard]] net::task<> tell_of_end(node_id member);

@@ -408,7 +408,9 @@ void shard::begin_stop() {
     custody_.begin_stop();
     has_loaded_.set();
     work_.set();
-    log(net::log_level::info, "stopping", "stopping once a peer has everything that this node has",
+    log(net::log_level::info, "stopping",
+        codec::is_guest(self().node) ? "stopping once a majority has the writes of this guest"
+                                     : "stopping once a peer has everything that this node has",
         {{"node", self().node}});
 }
 

@@ -472,6 +472,7 @@ BOOST_AUTO_TEST_CASE(a_removed_guest_says_whether_it_had_unconfirmed_writes_and_
         lab.await([&guest] { return !guest.machine().is_up(); });
         BOOST_TEST(lab.error.contains(writes ? "It has unconfirmed writes" : "It has no unconfirmed writes"),
                    lab.error);
+        BOOST_TEST(lab.error.contains("cut off or paused"), lab.error);
         BOOST_TEST(lab.stopped.is_ok() == !writes);
         BOOST_TEST(lab[1]->status().objects == 0U);
     }
