@@ -44,7 +44,8 @@ def main(catalog, admin):
         check_mistakes(writer, member)
         writer.until_ok("put web1 10.0.0.1:80 blue 1")
         writer.until_ok("activate blue")
-        within(PATIENCE_SECONDS, lambda: reader.ask("route")[0].startswith("web1"), "the other guest to route to web1")
+        within(PATIENCE_SECONDS, lambda: reader.ask("route")[0].startswith("backend web1"),
+               "the other guest to route to web1")
 
         until_counted(member, 2)
         listed = member.admin("members", "list", "--guests").stdout

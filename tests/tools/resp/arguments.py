@@ -21,7 +21,7 @@ MALFORMED = ("2,3", "010", "0x10", "-1", "+4", " 4", "4 ", "4x", "1_0", "1'0", "
              "", "{}", "18446744073709551620")
 # Redis read these as no limit (issue 15719, pull request 6520), or as 1024 bytes (pull request 15390).
 MALFORMED_SIZES = ("gb", "1234.56", "18014398509481985kib", "1,5GiB", "1.5GiB", "1GiBs", "1iB")
-COMMON_FLAGS = ["--id", "--cluster", "--secret-file", "--listen", "--peer", "--resp", "--data", "--memory-max",
+COMMON_FLAGS = ["--id", "--guest", "--cluster", "--secret-file", "--listen", "--peer", "--resp", "--data", "--memory-max",
                 "--requirepass-file", "--metrics", "--bootstrap-expect", "--config"]
 
 
