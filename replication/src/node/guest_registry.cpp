@@ -11,6 +11,9 @@
 
 #include <algorithm>
 #include <chrono>
+#include <limits>
+#include <optional>
+#include <tuple>
 #include <utility>
 
 namespace phoenix::replication::detail {
@@ -129,20 +132,19 @@ net::task<result<crdt::replica_id>> guest_registry::lend() {
 }
 
 node_id guest_registry::find_free_id() const {
-    const codec::member* oldest = nullptr;
-    for (const auto& [node, row] : list_.guest_rows()) {
-        if (row.is_banned() && (oldest == nullptr || row.incarnation < oldest->incarnation)) {
-            oldest = &row;
+    const std::vector<node_id> members = list_.member_ids();
+    std::optional<std::tuple<bool, std::uint64_t, node_id>> best;
+    for (node_id id(codec::applicant_node + 1); codec::is_guest(id); ++id) {
+        const auto row = list_.rows().find(id);
+        const bool is_new = row == list_.rows().end();
+        if (is_new || row->second.is_banned()) {
+            const std::tuple rank(
+                members[id % members.size()] != list_.self(),
+                is_new ? std::numeric_limits<std::uint64_t>::max() : row->second.incarnation, id);
+            best = std::min(best.value_or(rank), rank);
         }
     }
-    if (oldest != nullptr) {
-        return node_id(oldest->node);
-    }
-    node_id unused(codec::applicant_node + 1);
-    while (list_.rows().contains(unused)) {
-        ++unused;
-    }
-    return codec::is_guest(unused) ? unused : node_id();
+    return best ? std::get<2>(*best) : node_id();
 }
 
 std::uint64_t guest_registry::next_incarnation(node_id guest) const {

@@ -60,7 +60,8 @@ private:
     /// Returns the lowest member that is open, and answers; 0 if there is none.
     [[nodiscard]] node_id find_lender() const;
     [[nodiscard]] net::task<result<crdt::replica_id>> lend();
-    /// Returns the id that was free for longest, or else a new one; 0 if all are in use.
+    /// Returns the id that was free for longest, or else a new one; 0 if all are in use. Each member prefers its own
+    /// share of the ids, since two may lend at once while a third comes or goes.
     [[nodiscard]] node_id find_free_id() const;
     [[nodiscard]] std::uint64_t next_incarnation(node_id guest) const;
 
