@@ -91,11 +91,12 @@ private:
                 co_await link.connect(address, secret);
                 const result<codec::rpc_body> loan = co_await link.call(
                     detail::lend_method.name, codec::encode(codec::rpc_value(), link.node().frames));
-                if (loan) {
-                    const auto body = codec::decode<codec::rpc_value>(loan.value, link.node().frames);
-                    accept(crdt::decode<crdt::replica_id>(body.value), link.local_endpoint());
+                if (!loan) {
+                    co_return result<>::rejected(loan.error, loan.reason);
                 }
-                co_return result<>(loan);
+                const auto body = codec::decode<codec::rpc_value>(loan.value, link.node().frames);
+                accept(crdt::decode<crdt::replica_id>(body.value), link.local_endpoint());
+                co_return result<>();
             } catch (const std::system_error& e) {
                 rethrow_if_canceled(e);
                 const auto refusal = failure_as<handshake_refused>(std::current_exception());

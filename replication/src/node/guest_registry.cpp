@@ -5,6 +5,7 @@
 #include <phoenix/replication/detail/identity.hpp>
 #include <phoenix/replication/error.hpp>
 
+#include "base/number_max.hpp"
 #include "node/guest_methods.hpp"
 
 #include <fmt/format.h>
