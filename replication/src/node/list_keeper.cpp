@@ -101,7 +101,8 @@ net::task<result<std::uint64_t>> list_keeper::commit(codec::raft_member_list nex
 bool list_keeper::lacks_group() const {
     const raft::group_status now = status();
     const auto may_remain = [&](const raft::member_id& voter) {
-        return !service_.has_other_disk(voter);
+        // This node may have missed the removal of a voter from the group.
+        return !service_.has_other_disk(voter) && !exchange_.others().members().is_banned(voter.node);
     };
     return group_.core() != nullptr &&
            (now.members.cluster_id == 0 || now.members.cluster_id != exchange_.latest().group ||

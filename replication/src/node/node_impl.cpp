@@ -678,7 +678,12 @@ std::shared_ptr<void> node_impl::introduce(node_id node, std::uint64_t theirs, c
         bans_.expect_inside();
     }
     early_.describe(greeting);
-    return identity_.introduce(node, theirs, greeting);
+    std::shared_ptr<void> claim = identity_.introduce(node, theirs, greeting);
+    if (!has_past_ && !shard_.progress().has_opened() && list_.is_banned(node)) {
+        // Without the members' rows, a newcomer would pair the ban of an earlier copy with the copy that it has met.
+        greeting.receiver_first_incarnation = 0;
+    }
+    return claim;
 }
 
 net::task<> node_impl::join_cluster(const session_peer* peer) {
@@ -694,6 +699,10 @@ net::task<> node_impl::join_cluster(const session_peer* peer) {
     co_await identity_.join(peer);
     if (peer->cluster_id != 0) {
         co_await early_.move_above_closed();
+        if (list_.closings().is_fresh()) {
+            // If its clock was behind, this copy would fall under the ban of an earlier one, which this peer may not know.
+            members_.merge({.node = self().node, .first_incarnation = self().incarnation});
+        }
     }
 }
 
