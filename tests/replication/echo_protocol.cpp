@@ -66,8 +66,10 @@ net::task<> talk(node_lab& here, node_log& /*log*/) {
     loopback_node& a = here.start(options_of_node(1), node_types(), {&one});
     node_options options = options_of_node(2);
     options.peers = {a.address()};
-    const loopback_node& b = here.start(options, node_types(), {&two});
-    here.expect("the nodes are linked", [&] { return a.links() == 1 && b.links() == 1; });
+    loopback_node& b = here.start(options, node_types(), {&two});
+    // Founding or joining a cluster replaces the links, and a frame on the old one would be lost.
+    here.expect("the nodes are linked in one cluster",
+                [&] { return a.links() == 1 && b.links() == 1 && !a->is_loading() && !b->is_loading(); });
     co_await here.expected();
     one.say("good morning");
     here.expect("the text comes back", [&] { return one.heard == std::vector<std::string>{"good morning"}; });

@@ -12,6 +12,7 @@
 
 #include <fmt/format.h>
 
+#include <chrono>
 #include <map>
 #include <string>
 #include <utility>
@@ -29,9 +30,10 @@ public:
     /// Completes the options. Throws if the cluster is full, or if all peers refuse this process.
     [[nodiscard]] net::task<> run() {
         const session_options pacing = session_options_of(options_);
+        const net::monotonic_time warning_due = net::later(loop_.now(), std::chrono::seconds(5));
+        std::map<std::string, std::string> logged;
         for (backoff pauses(loop_, pacing.first_pause, pacing.longest_pause);;) {
             may_retry_ = false;
-            const std::map<std::string, std::string> before = failures_;
             for (const std::string& name : options_.peers) {
                 if (co_await try_name(name)) {
                     co_return;
@@ -40,7 +42,7 @@ public:
             if (!may_retry_) {
                 throw_error(errc::refused, describe_failures());
             }
-            if (failures_ != before) {
+            if (loop_.now() >= warning_due && std::exchange(logged, failures_) != failures_) {
                 loop_.log(net::log_level::warning, detail::node_component, "guest_waiting",
                           describe_failures() + "; trying again");
             }

@@ -371,7 +371,8 @@ net::task<> node_impl::hand_over() {
     }
     const bool has_left = identity_.lists().has_left();
     if (is_guest()) {
-        co_await stay_.hand_over(bans_.stays_out() ? loop_.now() : handover_due);
+        const net::monotonic_time due = bans_.stays_out() ? loop_.now() : handover_due;
+        co_await stay_.hand_over(due);
     } else if (!has_left && !bans_.stays_out()) {
         co_await shard_.until_handed_over();
     }
