@@ -21,7 +21,7 @@ struct session_tuning {
     std::size_t unauthenticated_max = 128;
     net::nanoseconds ping_interval = std::chrono::seconds(1);
 
-    /// Maximum number of links between other members that this node relays.
+    /// Maximum number of links between other nodes that this node relays. Pairs of guests get at most half.
     std::size_t splices_max = 256;
 
     /// Time limit for connecting to a peer.
@@ -101,7 +101,8 @@ struct delta_tuning {
     std::size_t buffer_batches_max = 64UL * 1024;
 
     /// When it exceeds this size, the log evicts batches that all members have joined, and that those with disks have
-    /// saved. Only a node that starts empty, or with damaged or older data, could still need them.
+    /// saved. Only a node that starts empty, or with damaged or older data, could still need them. Such batches
+    /// are also evicted after twelve hours.
     std::size_t buffer_bytes_kept = 4UL * 1024 * 1024;
 
     /// Maximum number of unacknowledged batch bytes on one link. A larger batch is sent alone. A slow link
