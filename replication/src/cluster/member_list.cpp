@@ -71,6 +71,9 @@ bool member_list::merge(const codec::member& row) {
     } else if (row.node != self_ && known.is_banned()) {
         // A node that had not heard of the ban may have listed this one again.
         known.listing |= 1;
+    } else if (before.is_banned() && !known.is_banned() && known.is_removed()) {
+        // The node has begun anew. A third node may bring its writes, so closings must wait for it even without a link.
+        ++known.listing;
     }
     const bool has_changed = is_new || known != before;
     const bool is_arrival =

@@ -6,6 +6,13 @@
 
 namespace phoenix::replication::detail {
 
+namespace {
+
+/// A first incarnation is lifted by a multiple of this step. So its low bits still tell the copy from others.
+constexpr std::uint64_t lifting_step = 1U << 20;
+
+} // namespace
+
 crdt::detail::replica_renaming plan_renaming(const batch_vector& origins, const crdt::dot_vector& closed) {
     // The offset sets apart two processes of one node, whose writes different newcomers may bring along. It is small,
     // since the names must stay below the node's next incarnation. That one may directly follow the closed ones.
@@ -21,6 +28,20 @@ crdt::detail::replica_renaming plan_renaming(const batch_vector& origins, const 
         }
     }
     return renaming;
+}
+
+void lift_newcomers(member_list& list) {
+    for (const auto& [node, row] : list.rows()) {
+        if (node != list.self() && row.first_incarnation != 0 && row.is_banned()) {
+            const std::uint64_t steps = (row.ban - row.first_incarnation) / lifting_step + 1;
+            list.merge({.node = node, .first_incarnation = row.first_incarnation + steps * lifting_step});
+        }
+    }
+}
+
+bool is_ban_of_copy(const session_peer& peer, std::uint64_t first) noexcept {
+    const std::uint64_t known = peer.receiver_first_incarnation;
+    return first <= known && known <= peer.receiver_ban && (known - first) % lifting_step == 0;
 }
 
 void early_writes::describe(codec::welcome& greeting) const {

@@ -679,19 +679,13 @@ std::shared_ptr<void> node_impl::introduce(node_id node, std::uint64_t theirs, c
         bans_.expect_inside();
     }
     early_.describe(greeting);
-    std::shared_ptr<void> claim = identity_.introduce(node, theirs, greeting);
-    if (!has_past_ && !shard_.progress().has_opened() && list_.is_banned(node)) {
-        // Without the members' rows, a newcomer would pair the ban of an earlier copy with the copy that it has met.
-        greeting.receiver_first_incarnation = 0;
-    }
-    return claim;
+    return identity_.introduce(node, theirs, greeting);
 }
 
 net::task<> node_impl::join_cluster(const session_peer* peer) {
     restore_.admit(*peer); // a node that restores a backup must not take the id of a cluster that refuses it
     // Another newcomer may have brought this node's early writes along, before the members removed this very copy.
-    if (const std::uint64_t first = list_.rows().at(self().node).first_incarnation;
-        peer->receiver_first_incarnation == first && peer->receiver_ban >= first) {
+    if (is_ban_of_copy(*peer, list_.rows().at(self().node).first_incarnation)) {
         list_.closings().meet(self());
     }
     if (!is_guest()) {
@@ -739,6 +733,9 @@ void node_impl::adopt(const codec::raft_member_list& list) {
     }
     list_.adopt(list);
     placed_.holders().adopt(list);
+    if (has_run_without && list_.closings().is_fresh()) {
+        lift_newcomers(list_);
+    }
     if (has_run_without) {
         enter_cluster();
     }

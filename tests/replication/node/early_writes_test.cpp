@@ -43,6 +43,22 @@ struct closed_cluster : test_cluster {
         world.run_for(2s);
     }
 
+    /// Removes node 5, and starts it empty. It meets only the emptied node 4, which then joins and brings its write along.
+    void bring_write_of_removed_id(net::nanoseconds clock_jump) {
+        world.kill(machine(5));
+        world.run_for(20s);
+        BOOST_TEST_REQUIRE(forget(at(1), 5).reason == "");
+        world.run_for(30s);
+        partition({4, 5});
+        write_early(at(4), 0s);
+        write_early(at(5), clock_jump);
+        await([this] { return at(4)->open<crdt::grow_counter>("hits")->value() == 2U; });
+        heal();
+        partition({5});
+        world.run_for(60s);
+        BOOST_TEST_REQUIRE(at(1)->open<crdt::grow_counter>("hits")->value() == 7U);
+    }
+
     void expect_everywhere(std::uint64_t hits) {
         world.run_for(40s);
         for (const test_node& each : nodes()) {
@@ -134,6 +150,32 @@ BOOST_FIXTURE_TEST_CASE(a_removed_newcomer_does_not_bring_its_early_writes_again
     world.run_for(30s);
     BOOST_TEST(removed->admin().is_banned());
     BOOST_TEST(at(1)->open<crdt::grow_counter>("hits")->value() == 6U);
+}
+
+BOOST_AUTO_TEST_CASE(a_removed_id_joins_again_after_another_newcomer_has_brought_its_writes) {
+    for (const net::nanoseconds clock_jump : {0s, -50s, -3600s}) {
+        BOOST_TEST_CONTEXT("clock jump " << clock_jump.count()) {
+            closed_cluster here;
+            here.bring_write_of_removed_id(clock_jump);
+            here.heal();
+            here.expect_everywhere(7);
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(such_a_copy_stays_out_if_it_is_removed_in_turn) {
+    for (const net::nanoseconds clock_jump : {0s, -50s, -3600s}) {
+        BOOST_TEST_CONTEXT("clock jump " << clock_jump.count()) {
+            closed_cluster here;
+            here.bring_write_of_removed_id(clock_jump);
+            BOOST_TEST(here.forget(here[1], 5).reason == "");
+            here.world.run_for(30s);
+            here.heal();
+            here.world.run_for(30s);
+            BOOST_TEST(here[5]->admin().is_banned());
+            BOOST_TEST(here[1]->open<crdt::grow_counter>("hits")->value() == 7U);
+        }
+    }
 }
 
 BOOST_FIXTURE_TEST_CASE(a_node_that_has_left_does_not_introduce_a_newcomer, closed_cluster) {
