@@ -90,8 +90,9 @@ bool is_applicable(const codec::raft_member_list& to, const codec::list_row& req
     const bool is_next_revision = request.revision == (present != nullptr ? present->revision : 0) + 1;
     // The difference is unsigned, so a listing can neither go back nor jump ahead.
     const bool is_next_listing = request.listing - (present != nullptr ? present->listing : 0) <= 1;
-    // A node that leaves before it was added gets its first row by that.
-    const bool is_removable = present != nullptr || (request.left_in != 0 && to.rows.size() < list_rows_max);
+    // A node that leaves or is removed before it was added gets its first row by that.
+    const bool is_removable = present != nullptr || ((request.left_in != 0 || request.checked_members != 0) &&
+                                                     to.rows.size() < list_rows_max);
     return is_next_revision && is_next_listing &&
            (request.is_member() ? has_room_for(to, node_id(request.node)) : is_removable);
 }

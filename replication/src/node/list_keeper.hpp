@@ -47,9 +47,6 @@ public:
 
     [[nodiscard]] raft::group_status status() const { return group_.status(); }
 
-    /// True if the log has entries that are not applied yet, such as a list whose proposal has timed out.
-    [[nodiscard]] bool has_pending_entries() const;
-
 private:
     [[nodiscard]] std::vector<std::byte> apply(const raft::command& next) override;
     void validate(std::span<const std::byte> data) const override;
@@ -70,6 +67,8 @@ private:
     [[nodiscard]] net::task<result<std::uint64_t>> create_group(codec::raft_member_list next);
     /// True if this node leads the group that has committed the latest list.
     [[nodiscard]] bool leads() const;
+    /// True if the log has entries that are not applied yet, such as a list whose proposal has timed out.
+    [[nodiscard]] bool has_pending_entries() const;
     /// Returns the next change of the group's members, if one is due.
     [[nodiscard]] std::optional<raft::member_change> next_change();
     [[nodiscard]] bool can_vote(node_id node) const noexcept;

@@ -142,7 +142,8 @@ net::task<result<std::uint64_t>> member_service::parts::recover(std::optional<co
 net::task<result<std::uint64_t>> member_service::parts::remove(std::shared_ptr<const departure_plan> plan,
                                                                net::monotonic_time deadline) {
     const codec::list_row* const present = find_row(exchange.current(), plan->node);
-    const std::uint64_t listing = present != nullptr ? present->listing | 1U : 1;
+    const bool had_row = present != nullptr;
+    const std::uint64_t listing = had_row ? present->listing | 1U : 1;
     const std::uint64_t checked_members = hash_members(exchange.current());
     const result<std::uint64_t> checked = co_await exchange.host().check_departure(plan, deadline);
     if (!checked) {
@@ -151,7 +152,7 @@ net::task<result<std::uint64_t>> member_service::parts::remove(std::shared_ptr<c
     const condition is_removed = [&]() -> std::optional<result<std::uint64_t>> {
         // A recovered list may lack the row. A higher listing shows that the node was removed, and has joined again since.
         const codec::list_row* const now = find_row(exchange.current(), plan->node);
-        if (now == nullptr || (now->ban >= checked.value && now->listing >= listing)) {
+        if (now == nullptr ? had_row : now->ban >= checked.value && now->listing >= listing) {
             return result<std::uint64_t>(checked, exchange.current().number);
         }
         if (hash_members(exchange.current()) != checked_members) {
@@ -160,7 +161,8 @@ net::task<result<std::uint64_t>> member_service::parts::remove(std::shared_ptr<c
         return std::nullopt;
     };
     const auto wanted = [&] {
-        codec::list_row row = removing_row(*find_row(exchange.current(), plan->node));
+        const codec::list_row* const now = find_row(exchange.current(), plan->node);
+        codec::list_row row = removing_row(now != nullptr ? *now : codec::list_row{.node = plan->node});
         row.ban = checked.value;
         row.checked_members = checked_members;
         return row;
@@ -306,20 +308,20 @@ net::task<result<std::uint64_t>> member_service::remove(node_id node, departure 
     }
     const departure_plan plan{node, kind, mode};
     const net::monotonic_time deadline = net::later(parts_->loop.now(), timeout);
-    // The leader may be adding the node. The list would then get a member that is banned already.
-    const auto is_settled = [&]() -> std::optional<result<std::uint64_t>> {
-        const bool is_changing = lists.latest().number != lists.current().number ||
-                                 (parts_->keeper && parts_->keeper->has_pending_entries());
-        return !is_changing || has_member(lists.current(), node) || mode == removal_mode::forced
-                   ? std::optional(result<std::uint64_t>::ok(0))
-                   : std::nullopt;
+    const auto is_for_list = [&] {
+        const member_list& known = lists.others().members();
+        if (has_member(lists.current(), node)) {
+            return true;
+        }
+        if (!known.is_known(node)) {
+            // A repeated removal can raise the ban, and accept a loss.
+            return find_row(lists.current(), node) != nullptr;
+        }
+        // Otherwise, members that keep only the list on disk would forget the ban.
+        return lists.current().number != 0 && known.rows().contains(node) && !codec::is_guest(node) &&
+               mode != removal_mode::forced;
     };
-    if (result<std::uint64_t> settled = co_await parts_->wait(is_settled, deadline); !settled) {
-        co_return settled;
-    }
-    // A repeated removal goes through the list, too. It can raise the ban, and accept a loss.
-    while (has_member(lists.current(), node) ||
-           (find_row(lists.current(), node) != nullptr && !lists.others().members().is_known(node))) {
+    while (is_for_list()) {
         result<std::uint64_t> made =
             co_await parts_->remove(std::make_shared<const departure_plan>(plan), deadline);
         if (made.error != errc::conflict) {

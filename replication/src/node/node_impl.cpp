@@ -685,7 +685,8 @@ std::shared_ptr<void> node_impl::introduce(node_id node, std::uint64_t theirs, c
 net::task<> node_impl::join_cluster(const session_peer* peer) {
     restore_.admit(*peer); // a node that restores a backup must not take the id of a cluster that refuses it
     // Another newcomer may have brought this node's early writes along, before the members removed this very copy.
-    if (is_ban_of_copy(*peer, list_.rows().at(self().node).first_incarnation)) {
+    const std::uint64_t first = list_.rows().at(self().node).first_incarnation;
+    if (is_ban_of_copy(*peer, first)) {
         list_.closings().meet(self());
     }
     if (!is_guest()) {
@@ -694,10 +695,10 @@ net::task<> node_impl::join_cluster(const session_peer* peer) {
     co_await identity_.join(peer);
     if (peer->cluster_id != 0) {
         co_await early_.move_above_closed();
-        if (list_.closings().is_fresh()) {
-            // If its clock was behind, this copy would fall under the ban of an earlier one, which this peer may not know.
-            members_.merge({.node = self().node, .first_incarnation = self().incarnation});
-        }
+    }
+    // If its clock was behind, this copy would be taken for an earlier one, and would fall under the ban of that one.
+    if (list_.closings().is_fresh() && (peer->cluster_id != 0 || peer->receiver_first_incarnation > first)) {
+        members_.merge({.node = self().node, .first_incarnation = self().incarnation});
     }
 }
 

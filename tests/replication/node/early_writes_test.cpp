@@ -178,6 +178,30 @@ BOOST_AUTO_TEST_CASE(such_a_copy_stays_out_if_it_is_removed_in_turn) {
     }
 }
 
+BOOST_FIXTURE_TEST_CASE(a_newcomer_is_not_taken_for_a_removed_one_that_another_newcomer_has_met,
+                        closed_cluster) {
+    const test_node& first = add_dialling({1});
+    const test_node& second = add_dialling({1, 6});
+    partition({6, 7});
+    await([&first] { return first.links() == 1; });
+    heal();
+    partition({6});
+    await([&second] { return !second->is_loading(); });
+    world.kill(second.machine());
+    world.run_for(20s);
+    BOOST_TEST_REQUIRE(forget(at(1), 7).reason == "");
+    heal();
+    partition({6, 7});
+    world.jump_clock(second.machine(), -1h);
+    world.start(second.machine());
+    await([&first] { return first.links() == 1; });
+    world.run_for(2s);
+    heal();
+    partition({6});
+    world.run_for(20s);
+    BOOST_TEST(second->admin().loading_obstacle() == "");
+}
+
 BOOST_FIXTURE_TEST_CASE(a_node_that_has_left_does_not_introduce_a_newcomer, closed_cluster) {
     BOOST_TEST_REQUIRE(await(at(4), at(4)->admin().members()->leave()).reason == "");
     // Node 4 never hears of the closing that ends this incarnation.

@@ -245,6 +245,25 @@ BOOST_AUTO_TEST_CASE(a_node_that_was_removed_for_good_stays_out_until_its_direct
     }
 }
 
+BOOST_AUTO_TEST_CASE(the_ban_of_a_node_that_was_never_a_member_lasts_as_long_as_the_list) {
+    testing::test_cluster here;
+    for (test_node& each : here.add_mesh(2)) {
+        each.options.members = {1};
+    }
+    here[1].options.raft.directory = "/";
+    here[2].options.directory = "/data";
+    here.await([&here] { return here[2].is_running() && !here[2]->is_loading(); });
+    here.world.run_for(5s);
+    here.world.kill(here.machine(2));
+    here.world.run_for(20s);
+    BOOST_TEST_REQUIRE(here.forget(here[1], 2).reason == "");
+    here.restart(here[1]);
+    here.world.run_for(10s);
+    here.world.start(here.machine(2));
+    here.world.run_for(10s);
+    BOOST_TEST(here[2]->admin().is_banned());
+}
+
 BOOST_AUTO_TEST_CASE(a_member_that_hears_of_a_ban_late_closes_its_link_to_the_banned_node) {
     for (const bool uses_raft : {true, false}) {
         BOOST_TEST_INFO_SCOPE("uses_raft " << uses_raft);
