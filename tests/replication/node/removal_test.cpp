@@ -247,10 +247,9 @@ BOOST_AUTO_TEST_CASE(a_node_that_was_removed_for_good_stays_out_until_its_direct
 
 BOOST_AUTO_TEST_CASE(the_ban_of_a_node_that_was_never_a_member_lasts_as_long_as_the_list) {
     testing::test_cluster here;
-    for (test_node& each : here.add_mesh(2)) {
-        each.options.members = {1};
-    }
-    here[1].options.raft.directory = "/";
+    here.add_mesh(2);
+    here[1].options.members = {1};
+    here[1].options.raft.directory = "/raft";
     here[2].options.directory = "/data";
     here.await([&here] { return here[2].is_running() && !here[2]->is_loading(); });
     here.world.run_for(5s);
