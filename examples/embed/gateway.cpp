@@ -4,14 +4,12 @@
 //   curl -X PUT -d https://example.com/menu localhost:8081/routes/menu
 //   curl -i -H 'User: ann' localhost:8082/go/menu      # ten times a minute, on all ports together
 //   curl localhost:8083/status
-#include <phoenix/crdt/strings.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/node_thread.hpp>
 #include <phoenix/replication/raft/kv.hpp>
 
 #include <csignal>
 #include <iostream>
-#include <random>
 
 #include <httplib.h>
 
@@ -98,8 +96,6 @@ int main(int argc, char** argv) try {
     if (argc < 5) {
         throw std::invalid_argument("expected the arguments ID HTTP_PORT ADDRESS ADDRESSES_OF_ALL_NODES...");
     }
-    std::random_device random; // clients choose keys
-    crdt::seed_hashes(std::uniform_int_distribution<std::uint64_t>()(random));
     node_options options{.id = std::stoi(argv[1]), .cluster = "tea", .secret = "read this from a file"};
     options.listen = argv[3];
     options.peers.assign(argv + 4, argv + argc);

@@ -53,5 +53,5 @@ int main(int count, char** arguments) {
     replication::node node(loop, options);
     const raft::kv locks = node.open_kv("locks");
     const replication::subscription holders = locks.on_change("lock", show_holder);
-    loop.run(net::when_any(net::until_signal(), node.run(), take_turns(locks, arguments[2])));
+    loop.run(net::when_any(net::until_signal(), node.run(take_turns(locks, arguments[2]))));
 }

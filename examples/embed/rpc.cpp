@@ -38,7 +38,7 @@ int main(int argc, char** argv) try {
     net::loop loop;
     replication::node node(loop, options);
     const auto serving = node.rpc().serve(quote, [](const std::string& item) { return 100 * item.size(); });
-    loop.run(net::when_any(net::until_signal(), node.run(), ask(node, peer, "tea")));
+    loop.run(net::when_any(net::until_signal(), node.run(ask(node, peer, "tea"))));
 } catch (const std::exception& error) {
 
     std::cerr << "rpc: " << error.what() << '\n';

@@ -115,7 +115,7 @@ int main(int argc, char** argv) try {
     session_store store(sessions);
     net::listener clients(loop, net::endpoint::parse(argv[4]));
     const auto talk = std::bind_front(&session_store::talk, &store);
-    loop.run(net::when_any(net::until_signal(), node.run(), net::serve(clients, talk),
+    loop.run(net::when_any(net::until_signal(), node.run(net::serve(clients, talk)),
                            show_progress(*node.admin().members(), sessions)));
 } catch (const std::exception& error) {
 

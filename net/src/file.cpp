@@ -14,6 +14,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <limits>
 #include <utility>
@@ -226,6 +227,18 @@ task<> take_room(shared_core file, std::uint64_t offset, std::uint64_t bytes) {
     }
 }
 
+/// Returns the origin of a file with its creation time, and without.
+[[nodiscard]] std::array<std::uint64_t, 2> origins_of(int descriptor) noexcept {
+    struct statx found = {};
+    if (descriptor < 0 || ::statx(descriptor, "", AT_EMPTY_PATH, STATX_INO | STATX_BTIME, &found) != 0) {
+        return {};
+    }
+    const auto created =
+        static_cast<std::uint64_t>(found.stx_btime.tv_sec) * 1'000'000'000U + found.stx_btime.tv_nsec;
+    const std::uint64_t inode = found.stx_ino * 0x9e3779b97f4a7c15U;
+    return {inode ^ created, inode};
+}
+
 } // namespace
 
 task<file> file::open(std::string path, file_options options) {
@@ -309,14 +322,12 @@ bool file::try_lock() {
 
 std::uint64_t file::origin() const {
     expect_open(core_);
-    struct statx found = {};
-    const int descriptor = native_descriptor();
-    if (descriptor < 0 || ::statx(descriptor, "", AT_EMPTY_PATH, STATX_INO | STATX_BTIME, &found) != 0) {
-        return 0;
-    }
-    const auto created =
-        static_cast<std::uint64_t>(found.stx_btime.tv_sec) * 1'000'000'000U + found.stx_btime.tv_nsec;
-    return found.stx_ino * 0x9e3779b97f4a7c15U ^ created;
+    return origins_of(native_descriptor()).front();
+}
+
+bool file::has_origin(std::uint64_t recorded) const {
+    expect_open(core_);
+    return std::ranges::contains(origins_of(native_descriptor()), recorded);
 }
 
 std::size_t file::direct_alignment() const {

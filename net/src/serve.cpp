@@ -9,8 +9,12 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <climits>
 #include <new>
 #include <string>
+
+#include <fcntl.h>
+#include <sys/resource.h>
 
 namespace phoenix::net {
 
@@ -45,6 +49,13 @@ namespace {
            code == std::errc::broken_pipe || code == std::errc::not_connected;
 }
 
+[[nodiscard]] int first_reserved_descriptor() noexcept {
+    rlimit limit{.rlim_cur = INT_MAX, .rlim_max = INT_MAX};
+    ::getrlimit(RLIMIT_NOFILE, &limit);
+    const auto all = static_cast<int>(std::min<rlim_t>(limit.rlim_cur, INT_MAX));
+    return all - std::min(all / 4, 256);
+}
+
 const serve_options& validated(const serve_options& options) {
     options.validate();
     return options;
@@ -54,20 +65,23 @@ const serve_options& validated(const serve_options& options) {
 
 server::server(loop& owner, listener& door, const serve_options& options)
     : connections(owner), slots(validated(options).max_connections), loop_(owner), door_(door),
-      options_(options), pause_(options.first_pause) {}
+      options_(options), pause_(options.first_pause), reserve_from_(first_reserved_descriptor()) {}
 
 task<std::optional<stream>> server::next() {
     for (;;) {
-        std::error_code refusal;
+        std::error_code refusal = make_error(EMFILE);
         try {
-            auto peer = co_await as_result(door_.accept());
-            if (peer) {
-                pause_ = options_.first_pause;
-                co_return std::move(*peer);
-            }
-            refusal = peer.error();
-            if (refusal != errc::closed && retry_advice(refusal) == retry::never) {
-                co_return failure_of(peer);
+            if (!would_take_reserve()) {
+                auto peer = co_await as_result(door_.accept());
+                if (peer) {
+                    pause_ = options_.first_pause;
+                    highest_ = std::max(highest_, peer->native_descriptor());
+                    co_return std::move(*peer);
+                }
+                refusal = peer.error();
+                if (refusal != errc::closed && retry_advice(refusal) == retry::never) {
+                    co_return failure_of(peer);
+                }
             }
         } catch (const std::bad_alloc&) {
             refusal = make_error(ENOMEM);
@@ -81,6 +95,17 @@ task<std::optional<stream>> server::next() {
             co_return failure_of(slept);
         }
     }
+}
+
+bool server::would_take_reserve() {
+    constexpr std::size_t connections_min = 4;
+    if (highest_ + 1 < reserve_from_ || connections.size() < connections_min) [[likely]] {
+        return false;
+    }
+    reserve_from_ = first_reserved_descriptor(); // the program may have raised the limit
+    // The kernel always hands out the lowest free descriptor.
+    const owned_fd next(::fcntl(door_.native_descriptor(), F_DUPFD_CLOEXEC, 0));
+    return next.get() >= reserve_from_;
 }
 
 nanoseconds server::pause_after(const std::error_code& refusal) {

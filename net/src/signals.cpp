@@ -28,8 +28,14 @@ namespace {
 
 constinit detail::signal_inbox arrived;
 
-/// Sockets that wake waiting coroutines. Each element is a descriptor plus one, or 0 if the slot is free.
-constinit std::array<std::atomic<int>, 256> wakers{};
+/// A place for a socket that wakes a waiting coroutine. Slots are reused and never freed, since a handler takes no lock.
+struct waker_slot {
+    /// -1 if the slot is free.
+    std::atomic<int> descriptor;
+    waker_slot* next;
+};
+
+constinit std::atomic<waker_slot*> waker_slots{nullptr};
 
 /// Number of threads inside the signal handler. A waker frees its slot, waits until this number is 0, and then
 /// closes its socket. Otherwise, the handler could write to another file that has reused the descriptor.
@@ -39,11 +45,10 @@ extern "C" void count_signal(int signal) {
     const int error_before = errno;
     threads_in_handler.fetch_add(1);
     arrived.add(signal);
-    for (const std::atomic<int>& each : wakers) {
-        const int index = each.load();
-        if (index != 0) {
+    for (const waker_slot* each = waker_slots.load(); each != nullptr; each = each->next) {
+        if (const int descriptor = each->descriptor.load(); descriptor >= 0) {
             // If the socket is full, a wake-up is already pending.
-            static_cast<void>(::send(index - 1, "", 1, MSG_DONTWAIT | MSG_NOSIGNAL));
+            static_cast<void>(::send(descriptor, "", 1, MSG_DONTWAIT | MSG_NOSIGNAL));
         }
     }
     threads_in_handler.fetch_sub(1);
@@ -70,21 +75,21 @@ public:
         }
         reading_ = owned_fd(ends[0]);
         writing_ = owned_fd(ends[1]);
-        for (std::atomic<int>& each : wakers) {
-            int free = 0;
-            if (each.compare_exchange_strong(free, ends[1] + 1)) {
-                index_ = &each;
+        for (slot_ = waker_slots.load(); slot_ != nullptr; slot_ = slot_->next) {
+            if (int free = -1; slot_->descriptor.compare_exchange_strong(free, ends[1])) {
                 return;
             }
         }
-        throw_error(make_error(EMFILE), "wait for a signal: too many coroutines wait already");
+        slot_ = new waker_slot{ends[1], waker_slots.load()};
+        while (!waker_slots.compare_exchange_weak(slot_->next, slot_)) {
+        }
     }
 
     waker(const waker&) = delete;
     waker& operator=(const waker&) = delete;
 
     ~waker() {
-        index_->store(0);
+        slot_->descriptor.store(-1);
         while (threads_in_handler.load() != 0) {
             ::sched_yield();
         }
@@ -95,7 +100,7 @@ public:
 private:
     owned_fd reading_;
     owned_fd writing_;
-    std::atomic<int>* index_ = nullptr;
+    waker_slot* slot_ = nullptr;
 };
 
 /// The signals that one call of until_signal() waits for. For each signal, the class also stores how many arrivals

@@ -55,14 +55,26 @@ BOOST_AUTO_TEST_CASE(texts_with_equal_std_hashes_get_different_hashes) {
     BOOST_TEST(count_hashes(texts, detail::key_hash<short_string>()) == texts.size());
 }
 
-BOOST_AUTO_TEST_CASE(hashes_depend_on_the_seed) {
-    const detail::key_hash<std::string> hash;
-    const std::size_t unseeded = hash("tea");
-    seed_hashes(1);
-    const std::size_t seeded = hash("tea");
+BOOST_AUTO_TEST_CASE(each_process_draws_its_own_seed_for_all_kinds_of_keys) {
+    const auto hashes = [] {
+        return std::array{detail::key_hash<std::string>()("tea"), detail::key_hash<int>()(17),
+                          detail::key_hash<double>()(1.5)};
+    };
+    const auto in_new_process = [&hashes] {
+        phoenix::detail::has_hash_seed = false;
+        return hashes();
+    };
+    const auto usual = hashes();
+    const auto first = in_new_process();
+    const auto second = in_new_process();
+    for (std::size_t kind = 0; kind < usual.size(); ++kind) {
+        BOOST_TEST(first[kind] != second[kind], "kind " << kind);
+    }
     seed_hashes(0);
-    BOOST_TEST(seeded != unseeded);
-    BOOST_TEST(hash("tea") == unseeded);
+    BOOST_TEST(hashes() == second, "a late seed must not change the hashes");
+    phoenix::detail::has_hash_seed = false;
+    seed_hashes(0);
+    BOOST_TEST(hashes() == usual);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

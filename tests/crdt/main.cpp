@@ -1,3 +1,5 @@
+#include <phoenix/crdt/strings.hpp>
+
 #include <boost/test/unit_test.hpp>
 
 namespace {
@@ -10,5 +12,6 @@ bool name_the_module() {
 } // namespace
 
 int main(int argc, char** argv) {
+    phoenix::crdt::seed_hashes(0); // so that failures can be repeated
     return boost::unit_test::unit_test_main(name_the_module, argc, argv);
 }

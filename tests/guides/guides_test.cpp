@@ -786,7 +786,7 @@ BOOST_AUTO_TEST_CASE(a_connection_moves_to_another_loop) {
 BOOST_AUTO_TEST_CASE(a_node_runs_until_the_work_beside_it_has_ended) {
     net::loop loop;
     node node(loop, lone_options());
-    loop.run(net::when_any(net::until_signal(), node.run(), work(node)));
+    loop.run(net::when_any(net::until_signal(), node.run(work(node))));
     BOOST_CHECK_THROW(node.open<counter>("hits").update([](auto count) { count.increment(); }),
                       std::system_error);
 }

@@ -63,7 +63,7 @@ int run(int argc, char** argv, node_options options) {
     node node(loop, options);
     const subscription administration = serve_administration(node);
     node_monitor monitor(loop, node);
-    loop.run(net::when_any(node.run(), monitor.run(), serve_http(node, monitor)));
+    loop.run(net::when_any(node.run(serve_http(node, monitor)), monitor.run()));
     return 0;
 }
 

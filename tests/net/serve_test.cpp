@@ -295,6 +295,26 @@ task<> outlive_famine(scope& children, captured_log& log) {
     co_await children.drain();
 }
 
+/// Lets more clients connect than the process has descriptors for.
+task<> keep_reserve(scope& children, captured_log& log) {
+    loop& here = co_await this_loop();
+    listener door(here, endpoint::loopback_v4(0));
+    std::vector<owned_fd> clients(40);
+    for (owned_fd& each : clients) {
+        each = owned_fd(dial_plainly(door.local_endpoint()));
+    }
+    allow_descriptors(30);
+    children.spawn(serve(door, echo));
+    co_await until_logged(log, "accept failed, next attempt in 10000 us");
+    std::vector<owned_fd> files(7);
+    for (owned_fd& each : files) {
+        each = owned_fd(::open("/dev/null", O_RDONLY | O_CLOEXEC));
+        expect(static_cast<bool>(each), "expected the server to leave descriptors for files");
+    }
+    children.cancel();
+    co_await children.drain();
+}
+
 } // namespace
 
 ON_EACH_DRIVER(a_handler_that_fails_is_logged_and_ends_only_its_own_connection) {
@@ -353,6 +373,14 @@ ON_EACH_DRIVER(serve_recovers_from_a_lack_of_descriptors) {
                    captured_log log;
                    loop here(options_on(driver, log));
                    here.run(with_scope(outlive_famine, std::ref(log)));
+               }) == "");
+}
+
+ON_EACH_DRIVER(idle_clients_cannot_take_the_last_descriptors) {
+    BOOST_TEST(in_child([driver] {
+                   captured_log log;
+                   loop here(options_on(driver, log));
+                   here.run(with_scope(keep_reserve, std::ref(log)));
                }) == "");
 }
 

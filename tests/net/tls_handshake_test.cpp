@@ -165,6 +165,26 @@ BOOST_AUTO_TEST_CASE(a_revoked_certificate_is_refused_and_so_are_those_of_a_revo
         tls_errc::certificate_revoked, "CN=branch");
 }
 
+BOOST_AUTO_TEST_CASE(an_intermediate_authority_can_be_the_only_one_and_revocations_still_count) {
+    enum class twist : std::uint8_t { none, sibling, revoked_leaf, revoked_branch };
+    for (const twist chosen : {twist::none, twist::sibling, twist::revoked_leaf, twist::revoked_branch}) {
+        scene in;
+        const test_authority branch("branch", in.around->here().wall_now(), &in.lab.root);
+        const test_authority sibling("sibling", in.around->here().wall_now(), &in.lab.root);
+        const tls_identity made = (chosen == twist::sibling ? sibling : branch).issue({"DNS:server.test"});
+        in.give_server(made);
+        tls_credentials& client = in.lab.client_credentials;
+        client.authorities = branch.certificate();
+        client.revocations = chosen == twist::revoked_leaf     ? branch.revoke({made.certificates})
+                             : chosen == twist::revoked_branch ? in.lab.root.revoke({branch.certificate()})
+                                                               : branch.revoke({});
+        in.lab.client_context->replace(client);
+        in.greet();
+        BOOST_TEST(in.is_connected() == (chosen == twist::none),
+                   "twist " << static_cast<int>(chosen) << ": " << in.lab.client.message);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(an_issuer_needs_no_revocation_list_but_a_list_that_cannot_be_used_is_an_error) {
     scene in;
     const test_authority branch("branch", in.around->here().wall_now(), &in.lab.root);

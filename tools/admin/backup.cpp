@@ -204,7 +204,7 @@ action define_verify(CLI::App& command) {
             if (error.code() != phoenix::replication::errc::unreadable_data) {
                 throw;
             }
-            std::cout << "DAMAGED: " << error.what() << '\n';
+            std::cout << "DAMAGED: " << printable(error.what()) << '\n';
             return found_problem;
         }
         return succeeded;

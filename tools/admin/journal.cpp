@@ -3,6 +3,7 @@
 #include <phoenix/replication/inspection.hpp>
 
 #include "commands.hpp"
+#include "telemetry/utf8.hpp"
 
 #include <cstdint>
 #include <iostream>
@@ -37,7 +38,7 @@ void print_snapshot(const replication::snapshot_report& found) {
 void print(const replication::directory_report& found, std::uint64_t records) {
     print_snapshot(found);
     for (const replication::shard_report& each : found.shards) {
-        std::cout << each.name << ": ";
+        std::cout << replication::detail::without_controls(each.name) << ": ";
         print_snapshot(each);
     }
     if (!found.is_manifest_intact) {

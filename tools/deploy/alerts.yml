@@ -8,15 +8,16 @@ groups:
         annotations:
           summary: "Node {{ $labels.peer }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }}: {{ $labels.reason }}"
       - alert: PhoenixClusterDown
-        expr: max by (job, area) (phoenix_health_level) == 2
+        # With the label `area`, each change of the first problem would restart the wait.
+        expr: max by (job) (phoenix_health_level) >= 2
         for: 30s
         annotations:
-          summary: "Some requests to {{ $labels.job }} fail, because of its {{ $labels.area }}: run phoenix-admin health"
+          summary: "Some requests to {{ $labels.job }} fail: run phoenix-admin health"
       - alert: PhoenixClusterDegraded
-        expr: max by (job, area) (phoenix_health_level) == 1
+        expr: max by (job) (phoenix_health_level) >= 1
         for: 2m
         annotations:
-          summary: "{{ $labels.job }} has a problem with its {{ $labels.area }}: run phoenix-admin health"
+          summary: "{{ $labels.job }} has a problem: run phoenix-admin health"
       - alert: PhoenixNoFailureTolerated
         # A cluster of one or two peers has never tolerated a failure.
         expr: min by (job) (phoenix_health_tolerated_failures) == 0 and max by (job) (max_over_time(phoenix_health_tolerated_failures[1d])) > 0

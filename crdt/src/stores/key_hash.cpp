@@ -6,18 +6,12 @@
 
 namespace phoenix::crdt {
 
-namespace {
-
-constinit std::uint64_t text_seed = 0;
-
-} // namespace
-
 void seed_hashes(std::uint64_t seed) noexcept {
-    text_seed = seed;
+    phoenix::detail::propose_hash_seed(seed);
 }
 
 std::uint64_t detail::hash_text(std::string_view text) noexcept {
-    return XXH3_64bits_withSeed(text.data(), text.size(), text_seed);
+    return XXH3_64bits_withSeed(text.data(), text.size(), phoenix::detail::hash_seed());
 }
 
 } // namespace phoenix::crdt

@@ -1,5 +1,7 @@
 #include <phoenix/net/sim/world.hpp>
 
+#include <phoenix/detail/hash_seed.hpp>
+
 #include "sim/fault_injector.hpp"
 #include "sim/world_core.hpp"
 
@@ -9,6 +11,8 @@ namespace phoenix::net::sim {
 
 world::world(std::uint64_t seed, const plan& options, journal_sink journal)
     : core_(std::make_unique<world_core>(seed, options, std::move(journal))) {
+    // The sizes of hash tables, and so the decisions about memory, would otherwise differ between runs.
+    phoenix::detail::propose_hash_seed(0);
     faults_ = std::make_unique<fault_injector>(*this, *core_);
 }
 

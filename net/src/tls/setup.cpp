@@ -5,9 +5,12 @@
 #include "tls/pem.hpp"
 
 #include <algorithm>
+#include <span>
 #include <utility>
+#include <vector>
 
 #include <openssl/err.h>
+#include <openssl/x509v3.h>
 
 namespace phoenix::net::detail {
 
@@ -16,6 +19,31 @@ namespace {
 /// Makes a server confirm that it has understood the name (SNI).
 int accept_any_name(SSL* /*ssl*/, int* /*alert*/, void* /*user*/) noexcept {
     return SSL_TLSEXT_ERR_OK;
+}
+
+/// Returns null if the issuer is not among the authorities. A root is its own issuer.
+[[nodiscard]] X509* find_issuer(X509& certificate, std::span<const owned<X509>> authorities) {
+    const auto found = std::ranges::find_if(authorities, [&certificate](const owned<X509>& each) {
+        return X509_check_issued(each.get(), &certificate) == X509_V_OK;
+    });
+    return found != authorities.end() ? found->get() : nullptr;
+}
+
+/// True if one of the lists revokes the authority, or one of its issuers.
+[[nodiscard]] bool is_revoked(X509& authority, std::span<const owned<X509>> authorities,
+                              std::span<const owned<X509_CRL>> lists) {
+    X509* next = &authority;
+    // The issuers may form a cycle.
+    for (std::size_t depth = 0; next != nullptr && depth < authorities.size(); ++depth) {
+        X509_REVOKED* entry = nullptr;
+        for (const owned<X509_CRL>& each : lists) {
+            if (X509_CRL_get0_by_cert(each.get(), &entry, next) == 1) {
+                return true;
+            }
+        }
+        next = find_issuer(*next, authorities);
+    }
+    return false;
 }
 
 } // namespace
@@ -75,18 +103,23 @@ void tls_setup::apply_options() {
 
 void tls_setup::trust(const tls_credentials& credentials) {
     X509_STORE* const store = SSL_CTX_get_cert_store(context_.get());
-    if (!credentials.authorities.empty()) {
-        for (const owned<X509>& each : parse_authorities(credentials.authorities)) {
-            if (X509_STORE_add_cert(store, each.get()) != 1) {
-                refuse_credentials("a usable authority");
-            }
+    const auto authorities = credentials.authorities.empty() ? std::vector<owned<X509>>()
+                                                             : parse_authorities(credentials.authorities);
+    const auto lists = credentials.revocations.empty() ? std::vector<owned<X509_CRL>>()
+                                                       : parse_revocations(credentials.revocations);
+    // With this flag, a chain ends at the first trusted certificate, and OpenSSL no longer checks that one for revocation.
+    const bool lacks_roots = !std::ranges::all_of(
+        authorities, [&](const owned<X509>& each) { return find_issuer(*each, authorities) != nullptr; });
+    X509_STORE_set_flags(store, lacks_roots ? X509_V_FLAG_PARTIAL_CHAIN : 0);
+    for (const owned<X509>& each : authorities) {
+        if (!(lacks_roots && is_revoked(*each, authorities, lists)) &&
+            X509_STORE_add_cert(store, each.get()) != 1) {
+            refuse_credentials("a usable authority");
         }
     }
-    if (!credentials.revocations.empty()) {
-        for (const owned<X509_CRL>& each : parse_revocations(credentials.revocations)) {
-            if (X509_STORE_add_crl(store, each.get()) != 1) {
-                refuse_credentials("a usable revocation list");
-            }
+    for (const owned<X509_CRL>& each : lists) {
+        if (X509_STORE_add_crl(store, each.get()) != 1) {
+            refuse_credentials("a usable revocation list");
         }
         X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
     }

@@ -138,6 +138,8 @@ memory_choice default_memory_max(const std::filesystem::path& root) {
     };
     for (const std::filesystem::path& folder : folders) {
         consider(read_group_limit(folder / (group->is_v1 ? "memory.limit_in_bytes" : "memory.max")));
+        // Above this limit, the kernel throttles the process heavily.
+        consider(read_group_limit(folder / "memory.high"));
     }
     if (group->is_v1) {
         // This also covers the ancestors that are not visible.

@@ -46,6 +46,13 @@ constexpr std::string_view daemon_component = "replication.daemon";
     }
 }
 
+/// Runs `work`, and ends only by its exception or by cancellation.
+[[nodiscard]] net::task<> then_stay(net::task<> work) {
+    co_await std::move(work);
+    net::event never;
+    co_await never.wait();
+}
+
 /// One call of run_daemon().
 class daemon_run {
 public:
@@ -165,10 +172,6 @@ void daemon_run::run() {
     // A daemon must survive the SIGHUP that is sent when its terminal closes or its logs are rotated.
     (void)std::signal(SIGHUP, SIG_IGN);
     net::loop here(options_.loop);
-    // Clients may choose the keys, so the hash function needs a secret seed.
-    std::uint64_t seed = 0;
-    here.random_bytes(std::as_writable_bytes(std::span(&seed, 1)));
-    crdt::seed_hashes(seed);
     // Spawned, so that its failure does not end the daemon: until_signal() throws if no descriptor is left.
     here.spawn(log_tasks_on_signal(&here));
     // The loop pins this thread only once it runs.
@@ -229,8 +232,7 @@ net::task<> daemon_run::host_node(net::loop& here, net::cpu_set cpus) {
 }
 
 net::task<> daemon_run::run_tasks(net::scope& children, daemon_run* self, daemon_context* context) {
-    children.spawn(context->node.run());
-    children.spawn(self->work_(context->node));
+    children.spawn(context->node.run(then_stay(self->work_(context->node))));
     children.spawn(context->monitor.run());
     children.spawn(notify_systemd(std::bind_front(&node_monitor::obstacle, &context->monitor)));
     co_await children.join();

@@ -4,6 +4,7 @@
 #include <phoenix/replication/supervision.hpp>
 
 #include "node/node_impl.hpp"
+#include "storage/file_io.hpp"
 
 #include <fmt/format.h>
 
@@ -105,8 +106,6 @@ net::task<> node_monitor::rejoin() {
 net::task<> node_monitor::store_backup_times() {
     const std::string path = backup_time_path(node_);
     const std::string directory = node_.admin().options().directory;
-    const net::file_options writing{.access = net::file_access::read_write,
-                                    .creation = net::file_creation::if_missing};
     while (!path.empty()) {
         co_await has_new_backup_.wait();
         has_new_backup_.reset();
@@ -114,7 +113,7 @@ net::task<> node_monitor::store_backup_times() {
         const std::string line = fmt::format("{:020} {:020}\n", last_backup_, cluster_hash(node_));
         const std::span<const std::byte> bytes = std::as_bytes(std::span(line));
         try {
-            net::file record = co_await net::file::open(path, writing);
+            net::file record = co_await net::file::open(path, write_or_create);
             co_await record.write_durably_at(0, bytes);
             co_await net::sync_directory(directory);
         } catch (const std::system_error& e) {
@@ -129,7 +128,10 @@ std::string node_monitor::obstacle() {
     if (const readiness now = readiness_.check(); !now.is_ready()) {
         return to_string(now);
     }
-    return has_rejoined_ ? "" : "loading";
+    if (!has_rejoined_) {
+        return "loading";
+    }
+    return find_own_obstacle_ ? find_own_obstacle_() : "";
 }
 
 bool node_monitor::is_younger_than(net::nanoseconds age) const noexcept {

@@ -28,12 +28,22 @@ constexpr std::size_t secrets_max = secret_fallbacks_max + 1;
                                            : line.substr(first, line.find_last_not_of(white) - first + 1);
 }
 
+/// Anybody could guess such a line. A random secret in Base64 can begin with slashes, but has no spaces.
+[[nodiscard]] bool is_comment_or_armour(std::string_view line) {
+    return line.starts_with('#') || line.starts_with("-----") ||
+           ((line.starts_with("//") || line.starts_with(';') || line.starts_with("--")) &&
+            line.contains(' '));
+}
+
 } // namespace
 
 std::vector<std::string> parse_secrets(std::string_view text) {
     // Some editors begin a file with a byte order mark.
     constexpr std::string_view mark = "\xef\xbb\xbf";
     text.remove_prefix(text.starts_with(mark) ? mark.size() : 0);
+    if (text.starts_with("\xff\xfe") || text.starts_with("\xfe\xff")) {
+        throw std::runtime_error("expected UTF-8, found UTF-16: save the file as UTF-8");
+    }
     std::vector<std::string> found;
     for (std::size_t number = 1; !text.empty(); ++number) {
         const std::size_t end = std::min(text.find('\n'), text.size());
@@ -41,6 +51,11 @@ std::vector<std::string> parse_secrets(std::string_view text) {
         text.remove_prefix(std::min(end + 1, text.size()));
         if (line.empty()) {
             continue;
+        }
+        if (is_comment_or_armour(line)) {
+            throw std::runtime_error(fmt::format("expected a secret on each line, found a comment or the "
+                                                 "armour of a key on line {}: remove it",
+                                                 number));
         }
         if (line.size() < secret_bytes_min || line.size() > secret_bytes_max) {
             throw std::runtime_error(

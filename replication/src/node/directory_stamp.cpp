@@ -145,7 +145,7 @@ void directory_stamp::expect_permission() const {
             fmt::format("reading {}: expected format {}, found {}. Use the release of Phoenix that wrote it",
                         path, stamp_format, format));
     }
-    is_copy_ = in.read_fixed64() != file.origin();
+    is_copy_ = !file.has_origin(in.read_fixed64());
     stamped_cluster_ = in.read_string();
     if (in.remaining() > 0) {
         separated_.emplace();

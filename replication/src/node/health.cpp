@@ -1,6 +1,8 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/status.hpp>
 
+#include "node/node_impl.hpp"
+
 #include <string_view>
 #include <utility>
 
@@ -55,7 +57,7 @@ readiness readiness_probe::check() {
     if (node_.admin().members()->status().is_leaving) {
         found.reasons.push_back(unready_reason::not_member);
     }
-    if (status.phase == codec::node_phase::stopping) {
+    if (status.phase == codec::node_phase::stopping || detail::node_access::impl(node_).is_draining()) {
         found.reasons.push_back(unready_reason::stopping);
     }
     if (node_.admin().is_banned()) {

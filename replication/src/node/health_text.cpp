@@ -98,15 +98,17 @@ std::string_view to_string(disk_health disk) noexcept {
 
 std::string to_string(const cluster_health& health) {
     std::string text = fmt::format("{}: {}\nfurther failures tolerated: {}\n", to_string(health.level),
-                                   health.summary, health.tolerated_failures);
+                                   detail::without_controls(health.summary), health.tolerated_failures);
     for (const cluster_health::problem& each : health.problems) {
-        text += fmt::format("problem ({}, {}): {}\n", to_string(each.area), to_string(each.level), each.text);
+        text += fmt::format("problem ({}, {}): {}\n", to_string(each.area), to_string(each.level),
+                            detail::without_controls(each.text));
     }
     for (const cluster_health::member& each : health.members) {
         text += fmt::format("node {}{}{}: ", each.id, each.address.empty() ? "" : " at ", each.address);
         text += !each.has_answered ? "no answer\n"
                                    : fmt::format("{}, may {}{}\n", health_phase_name(each.phase),
-                                                 each.may_stop() ? "stop" : "not stop: ", each.stop_obstacle);
+                                                 each.may_stop() ? "stop" : "not stop: ",
+                                                 detail::without_controls(each.stop_obstacle));
     }
     if (health.guests.linked + health.guests.absent > 0) {
         text += fmt::format("guests: {} linked, {} absent\n", health.guests.linked, health.guests.absent);

@@ -112,6 +112,11 @@ public:
     /// Like those of shard, but a node is also loading until its restore is complete.
     [[nodiscard]] bool is_loading() const noexcept { return shard_.is_loading() || restore_.is_pending(); }
 
+    /// True once node::run(service) has begun to stop. The node still works then, but should get no new requests.
+    [[nodiscard]] bool is_draining() const noexcept { return is_draining_; }
+
+    void begin_draining() noexcept { is_draining_ = true; }
+
     [[nodiscard]] net::task<> caught_up();
 
     [[nodiscard]] net::task<> until_directory_read();
@@ -347,6 +352,7 @@ private:
     const std::uint64_t zone_;
     /// True if the disk had members or changes of an earlier process in a cluster.
     bool has_past_ = false;
+    bool is_draining_ = false;
     type_registry types_;
     tick_agenda work_;
     member_list list_;

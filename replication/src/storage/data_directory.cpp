@@ -8,13 +8,57 @@
 #include "storage/file_io.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
+#include <filesystem>
 #include <optional>
 #include <system_error>
 #include <utility>
 #include <vector>
 
 namespace phoenix::replication {
+
+namespace {
+
+/// True unless the directory is one that others use too, such as /tmp or a home directory.
+[[nodiscard]] bool is_dedicated(const std::filesystem::path& directory) {
+    namespace fs = std::filesystem;
+    const auto is_foreign_folder = [](const fs::directory_entry& each) {
+        return each.is_directory() && each.path().filename() != "raft" &&
+               each.path().filename() != "lost+found";
+    };
+    return (fs::status(directory).permissions() & fs::perms::sticky_bit) == fs::perms::none &&
+           std::ranges::none_of(fs::directory_iterator(directory), is_foreign_folder);
+}
+
+[[nodiscard]] bool is_name_of_data(const std::string& name) {
+    constexpr std::array prefixes{"segment-", "snapshot-", "shard-",    "damaged-",
+                                  "entries-", "incoming-", "discarded-"};
+    return std::ranges::any_of(prefixes, [&name](const char* each) { return name.starts_with(each); });
+}
+
+/// Takes the access away from other users. Earlier releases gave it to them, and files are reused for ever.
+void make_private(const std::filesystem::path& directory) {
+    namespace fs = std::filesystem;
+    const auto restrict = [](const fs::path& path) {
+        // A mounted volume often belongs to root, and some file systems have no modes.
+        std::error_code ignored;
+        fs::permissions(path, fs::perms::group_all | fs::perms::others_all, fs::perm_options::remove,
+                        ignored);
+    };
+    const bool is_whole = is_dedicated(directory);
+    if (is_whole) {
+        restrict(directory);
+    }
+    for (const fs::directory_entry& each : fs::directory_iterator(directory)) {
+        if (!each.is_symlink() && each.is_regular_file() &&
+            (is_whole || is_name_of_data(each.path().filename()))) {
+            restrict(each.path());
+        }
+    }
+}
+
+} // namespace
 
 std::string directory_of(const std::string& path) {
     const std::size_t slash = path.rfind('/');
@@ -91,6 +135,9 @@ net::task<net::file> lock_directory(std::string directory) {
         throw_error(errc::storage_in_use,
                     "opening " + directory +
                         ": another process uses this directory; give each node a directory of its own");
+    }
+    if (const bool is_simulated = lock->native_descriptor() < 0; !is_simulated) {
+        make_private(directory);
     }
     co_return *std::move(lock);
 }

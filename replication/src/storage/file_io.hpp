@@ -11,12 +11,15 @@
 
 namespace phoenix::replication {
 
-/// Options for writing to a file that must exist, that is created if needed, or that is also emptied.
+/// Options for writing to a file that must exist, that is created if needed, or that is also emptied. Only its
+/// owner can read a new file.
 inline constexpr net::file_options write_existing{.access = net::file_access::read_write};
-inline constexpr net::file_options write_or_create{.access = net::file_access::read_write,
-                                                   .creation = net::file_creation::if_missing};
-inline constexpr net::file_options write_truncated{
-    .access = net::file_access::read_write, .creation = net::file_creation::if_missing, .truncate = true};
+inline constexpr net::file_options write_or_create{
+    .access = net::file_access::read_write, .creation = net::file_creation::if_missing, .permissions = 0600};
+inline constexpr net::file_options write_truncated{.access = net::file_access::read_write,
+                                                   .creation = net::file_creation::if_missing,
+                                                   .truncate = true,
+                                                   .permissions = 0600};
 
 /// Reads like net::file::read_at(), but retries after an I/O error. If the disk still cannot read some blocks, returns
 /// zeros in their place. The caller needs checksums to detect this. `from` and `to` must exist until the task ends.

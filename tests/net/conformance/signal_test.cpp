@@ -2,6 +2,7 @@
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/when_any.hpp>
+#include <phoenix/net/with_scope.hpp>
 
 #include "suite.hpp"
 #include "talk.hpp"
@@ -66,6 +67,21 @@ task<> race_with_signals() {
     }
 }
 
+task<> count_arrival(int* arrivals) {
+    co_await until_signal(ours);
+    ++*arrivals;
+}
+
+task<> signal_a_crowd(scope& children) {
+    int arrivals = 0;
+    for (int waiters = 0; waiters < 260; ++waiters) {
+        children.spawn(count_arrival(&arrivals));
+    }
+    co_await send_later(SIGUSR1);
+    co_await children.join();
+    BOOST_TEST(arrivals == 260);
+}
+
 task<> wait_for_kill() {
     co_await until_signal(std::vector<int>(1, SIGKILL));
 }
@@ -81,6 +97,10 @@ CONFORMANCE_CASE(signals_reach_all_waiters, needs_kernel) {
     const auto world = row.open(loop_options());
     world->run(wait_for_signals());
     world->run(wait_for_what_cannot_be_handled());
+}
+
+CONFORMANCE_CASE(any_number_of_tasks_can_wait_for_a_signal, needs_kernel) {
+    row.open(loop_options())->run(with_scope(signal_a_crowd));
 }
 
 CONFORMANCE_CASE(a_signal_that_arrives_during_a_cancellation_is_not_lost, needs_kernel) {

@@ -57,6 +57,8 @@ BOOST_AUTO_TEST_CASE(the_default_is_a_third_of_the_lowest_limit_on_the_path) {
     root.write("sys/fs/cgroup/pods/pod:1/peer/memory.max", "750000000\n");
     BOOST_TEST(root.choose().bytes == 200'000'000U);
     BOOST_TEST(root.choose().reason.contains("pods/pod:1/memory.max"));
+    root.write("sys/fs/cgroup/pods/memory.high", "300000000\n");
+    BOOST_TEST(root.choose().bytes == 100'000'000U);
 }
 
 BOOST_AUTO_TEST_CASE(version_1_counts_if_it_has_the_controller_and_a_container_sees_only_its_subtree) {

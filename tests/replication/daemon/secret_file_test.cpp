@@ -51,6 +51,17 @@ BOOST_AUTO_TEST_CASE(errors_name_the_line_without_revealing_the_secret) {
     BOOST_TEST(complaint(many).contains("found 17"));
 }
 
+BOOST_AUTO_TEST_CASE(a_line_that_anybody_could_guess_is_refused) {
+    for (const std::string line :
+         {"# the secret of the shop", "#", "  #the-secret-of-the-shop", "// the secret of the shop",
+          "; the secret of the shop", "-----BEGIN PRIVATE KEY-----", "---- BEGIN SSH2 PUBLIC KEY ----"}) {
+        BOOST_TEST(complaint(one + "\r\n" + line + "\r\n").contains("the armour of a key on line 2"), line);
+    }
+    BOOST_TEST(complaint("\xef\xbb\xbf# the secret of the shop\n" + one).contains("on line 1"));
+    BOOST_TEST(complaint("//dGhlIHNlY3JldCBvZiBvbmUgeWVhcg==") == "");
+    BOOST_TEST(complaint("\xff\xfe" + one).contains("found UTF-16"));
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::detail

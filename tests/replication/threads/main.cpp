@@ -1,3 +1,5 @@
+#include <phoenix/crdt/strings.hpp>
+
 #include <boost/test/unit_test.hpp>
 
 namespace {
@@ -17,5 +19,6 @@ extern "C" const char* __tsan_default_suppressions() {
 }
 
 int main(int argc, char** argv) {
+    phoenix::crdt::seed_hashes(0); // so that failures can be repeated
     return boost::unit_test::unit_test_main(name_the_module, argc, argv);
 }

@@ -73,16 +73,19 @@ def main(*_):
              case("all die", [DIES] * 3, 10, {"PhoenixPeerDown": 3, "PhoenixAllPeersGone": 1}),
              case("all vanish", [VANISHES] * 3, 10, {"PhoenixAllPeersGone": 1}),
              case("shards arrive", [RUNS] * 3, 20, {}, loading("0+100x30")),
-             case("shards have no copy", [RUNS] * 3, 20, {"PhoenixClusterDown": 1},
+             case("shards have no copy", [RUNS] * 3, 20, {"PhoenixClusterDown": 1, "PhoenixClusterDegraded": 1},
                   [("phoenix_health_level", 'area="shards"', "2x30")]),
              case("a pair is healthy", [RUNS] * 2, 20, {},
                   [("phoenix_health_level", 'area="none"', "0x30"), ("phoenix_health_tolerated_failures", "", "0x30")]),
              case("a member stays down", [RUNS] * 2, 20, {"PhoenixClusterDegraded": 1, "PhoenixNoFailureTolerated": 1},
                   [("phoenix_health_level", 'area="members"', "_x4 1x25"), ("phoenix_health_tolerated_failures", "", "1x4 0x25")]),
+             case("the first problem keeps changing", [RUNS] * 3, 19, {"PhoenixClusterDegraded": 1},
+                  [("phoenix_health_level", 'area="members"', "1 1 stale _ " * 5),
+                   ("phoenix_health_level", 'area="links"', "_ _ " + "1 1 stale _ " * 5)]),
              case("shards stop arriving", [RUNS] * 3, 20, {"PhoenixShardsStuck": 1}, loading("0+100x5 500x25")),
              case("a renewal comes too late", [RUNS] * 3, 10, {"PhoenixRenewalsLost": 1},
                   [("phoenix_gc_late_renewals_total", "", "0x4 1x25")]),
-             case("fenced", [RUNS] * 3, 10, {"PhoenixClusterDown": 1}, [("phoenix_health_level", 'area="members"', "0x4 2x25")])]
+             case("fenced", [RUNS] * 3, 10, {"PhoenixClusterDown": 1, "PhoenixClusterDegraded": 1}, [("phoenix_health_level", 'area="members"', "0x4 2x25")])]
     check_cases(promtool, cases, "1m")
     # An evaluation for each minute of a day would take several seconds for each case.
     check_cases(promtool, [backup_case("no backup yet", 0, "0x30", "0x30"),

@@ -97,7 +97,7 @@ def main(given, _):
         three.kill()
         until_firing(server, {"PhoenixPeerDown", "PhoenixClusterDegraded", "PhoenixNoFailureTolerated"})
         two.kill()
-        until_firing(server, {"PhoenixPeerDown", "PhoenixClusterDown", "PhoenixNoFailureTolerated"})
+        until_firing(server, {"PhoenixPeerDown", "PhoenixClusterDown", "PhoenixClusterDegraded", "PhoenixNoFailureTolerated"})
 
 
 if __name__ == "__main__":

@@ -45,6 +45,7 @@ phoenix::net::task<> expect_same_prefixes(std::string directory, std::string fla
     net::file_options options;
     options.access = net::file_access::read_write;
     options.creation = net::file_creation::if_missing;
+    options.permissions = 0600;
     const std::string temporary = path + ".tmp";
     flags += '\n';
     net::file record = co_await net::file::open(temporary, options);

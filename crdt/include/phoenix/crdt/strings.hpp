@@ -25,16 +25,12 @@
 
 namespace phoenix::crdt {
 
-/// Sets the process-wide secret seed for hashes of strings. Call it before other threads hash strings, and before any
-/// container holds a string:
+/// Fixes the seed of the hash tables in this process, for example to repeat a measurement. Has no effect once a key was
+/// hashed, since the tables would lose their keys.
 ///
-///   std::uint64_t seed = 0;    // at the start of the program, if keys come from untrusted clients
-///   loop.random_bytes(std::as_writable_bytes(std::span(&seed, 1)));
-///   phoenix::crdt::seed_hashes(seed);
-///
-/// Sets, maps and object stores look up strings by hash. A client that can predict the hashes can send thousands of
-/// colliding strings, which must then all be compared with each other. In one measurement, 20,000 such keys kept a node
-/// busy for half a minute. Without a seed, as in the simulator, hashes are the same in every run.
+/// Otherwise, the first hash draws a random seed, unless a simulated world was created before. A client that can predict
+/// the hashes can send thousands of colliding keys, which must then all be compared with each other. In one measurement,
+/// 20,000 such keys kept a node busy for half a minute.
 void seed_hashes(std::uint64_t seed) noexcept;
 
 // --- Short strings.

@@ -149,6 +149,9 @@ public:
     /// the creation time. Returns 0 for simulated files, and if statx fails.
     [[nodiscard]] std::uint64_t origin() const;
 
+    /// True if origin() has returned `recorded` for this file, even under an earlier kernel that had no creation times.
+    [[nodiscard]] bool has_origin(std::uint64_t recorded) const;
+
     /// Returns the alignment that file_options::is_direct requires for this file, in bytes. Returns 0 if the file is
     /// simulated, direct access is not supported, or the kernel does not report the alignment (before Linux 6.1).
     [[nodiscard]] std::size_t direct_alignment() const;

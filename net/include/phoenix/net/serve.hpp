@@ -8,6 +8,9 @@
 //       co_await serve(door, echo);            // until it is stopped, or the listener is closed
 //   }
 //
+// serve() leaves the last quarter of the process's descriptors, up to 256, to the rest of the program, so that idle clients
+// cannot keep it from opening files. Only its first four connections may use these, so that a health check gets through.
+//
 // If a connection cannot be accepted because descriptors or memory have run out, serve() logs a warning, pauses, and
 // tries again. New connections wait in the kernel's backlog meanwhile. An exception from a handler never ends the
 // program: serve() only logs a warning. If the client merely disconnected (errc::end_of_stream, a reset), the message
@@ -68,12 +71,17 @@ public:
     semaphore slots;
 
 private:
+    /// True if another connection would take a descriptor that is left to the rest of the program.
+    [[nodiscard]] bool would_take_reserve();
     [[nodiscard]] nanoseconds pause_after(const std::error_code& refusal);
 
     loop& loop_;
     listener& door_;
     const serve_options options_;
     nanoseconds pause_;
+    /// The first descriptor of the reserve, and the highest one that a connection has had.
+    int reserve_from_;
+    int highest_ = -1;
 };
 
 /// Awaits a task, and returns its exception or null, without throwing it.

@@ -62,12 +62,11 @@ struct daemon_options {
 /// failure, 2 for invalid options, and 3 if a stop or a failure leaves writes that no disk and no peer has
 /// (stop_result() in health.hpp). A guest that the members have removed returns 3 if it had unconfirmed writes, and
 /// otherwise 4. Logs each reason in one line. SIGUSR1 logs the loop's tasks; SIGHUP and SIGPIPE are ignored.
-/// Call it before the program fills any CRDT, since it seeds the hash function (crdt/strings.hpp).
 ///
 /// `work` runs beside node::run(). Open Raft groups and keyspaces before its first co_await, so that the daemon is not
 /// ready without them. Await node::caught_up() before you use an object. `work` may add metrics to
-/// node_admin::metrics(). If it returns, the daemon goes on; if it throws, the daemon fails. A signal cancels it, and
-/// the node then hands its data over.
+/// node_admin::metrics(). If it returns, the daemon goes on; if it throws, the daemon fails. A signal cancels it. Until
+/// it has ended, the node keeps working, as in node::run(service). The node then hands its data over.
 [[nodiscard]] int run_daemon(int argc, char** argv, daemon_options options,
                              const std::function<net::task<>(node&)>& work);
 

@@ -148,6 +148,11 @@ public:
     /// removed; stop_result() then says whether it had unconfirmed writes. Call once.
     [[nodiscard]] net::task<> run();
 
+    /// Runs the node and a task that uses it, until that task ends or the call is stopped. The node then turns unready,
+    /// and cancels the task. It stops only once the task has ended, or after node_options::life.stop_grace. So destructors
+    /// and requests under net::shielded() can still write. Throws the first exception of either. Call it in place of run().
+    [[nodiscard]] net::task<> run(net::task<> service);
+
     /// Waits until run() has read node_options::directory, which needs no peer. Returns at once without a directory.
     /// Before that, the objects may be older than the disk. So their functions, stamp() and token() throw
     /// errc::not_ready, subscribers get no events, and list(), reach() and the barriers wait within their timeouts.

@@ -147,6 +147,8 @@ struct start_stop_options {
     /// serve an empty state in place of the cluster's data, and confirms no majority until it belongs to a cluster. Such a
     /// start is logged and counted.
     bool starts_leniently = false;
+    /// Maximum time for which node::run(service) keeps the node working while the cancelled service ends.
+    net::nanoseconds stop_grace = std::chrono::seconds(5);
     /// Maximum time that a stopping node waits for a peer to take over its data.
     net::nanoseconds handover_max = std::chrono::seconds(8);
 };

@@ -25,6 +25,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
@@ -50,6 +51,9 @@ public:
     /// Returns the reason why the node should get no requests, as for GET /readyz; an empty text if it is ready.
     [[nodiscard]] std::string obstacle();
 
+    /// Adds the program's own condition: obstacle() returns the result of `find` if the node itself is ready.
+    void set_own_obstacle(std::function<std::string()> find) { find_own_obstacle_ = std::move(find); }
+
     /// True once the node has caught up, and has its votes again (node_admin::until_rejoined). It is not ready before,
     /// since operators replace the next node as soon as this one is.
     [[nodiscard]] bool has_rejoined() const noexcept { return has_rejoined_; }
@@ -74,6 +78,7 @@ private:
     const net::wall_time started_ = loop_.wall_now();
     readiness_probe readiness_{loop_, node_};
     bool has_rejoined_ = false;
+    std::function<std::string()> find_own_obstacle_;
     std::optional<cluster_health> latest_;
     /// `latest_` as JSON, and the time at which its check ended.
     std::string json_;

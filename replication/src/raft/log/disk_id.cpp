@@ -49,7 +49,7 @@ constexpr std::size_t id_bytes = 24;
         const std::uint64_t id = in.read_fixed64();
         const std::uint64_t origin = in.read_fixed64();
         const net::file file = co_await net::file::open(path);
-        if (in.read_fixed64() == checksum(id, origin) && (origin != file.origin()) == is_copy) {
+        if (in.read_fixed64() == checksum(id, origin) && file.has_origin(origin) != is_copy) {
             co_return id;
         }
     }

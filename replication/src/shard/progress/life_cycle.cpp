@@ -12,6 +12,7 @@ using codec::node_phase;
 void life_cycle_options::validate() const {
     loading.validate();
     constexpr options_check expect("node_options", "life.");
+    expect(stop_grace >= net::nanoseconds(0), "stop_grace", "no less than zero");
     expect(handover_max >= net::nanoseconds(0), "handover_max", "no less than zero");
 }
 

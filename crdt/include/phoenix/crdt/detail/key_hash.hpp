@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/detail/hash_seed.hpp>
 
 #include <concepts>
 #include <cstddef>
@@ -20,7 +21,7 @@ namespace phoenix::crdt::detail {
     return static_cast<std::uint64_t>(product) ^ static_cast<std::uint64_t>(product >> 64);
 }
 
-/// Uses the seed of the process (strings.hpp). If the seed is secret, untrusted clients cannot choose colliding keys.
+/// Uses the secret seed of the process, so that untrusted clients cannot choose colliding keys.
 [[nodiscard]] std::uint64_t hash_text(std::string_view text) noexcept;
 
 template <class Key>
@@ -43,11 +44,11 @@ struct key_hash {
 
     [[nodiscard]] std::size_t operator()(sought<Key> key) const {
         if constexpr (std::is_integral_v<Key> || std::is_enum_v<Key>) {
-            return mix(static_cast<std::uint64_t>(key));
+            return mix(static_cast<std::uint64_t>(key) ^ phoenix::detail::hash_seed());
         } else if constexpr (std::is_same_v<sought<Key>, std::string_view>) {
             return hash_text(key);
         } else {
-            return mix(comparing<Key>([&] { return std::hash<Key>()(key); }));
+            return mix(comparing<Key>([&] { return std::hash<Key>()(key); }) ^ phoenix::detail::hash_seed());
         }
     }
 };

@@ -84,7 +84,8 @@ struct tls_credentials {
     /// A server presents the first identity that matches the name for which the client asks (SNI), or else the first of
     /// all. A client presents the first one, if the server asks for a certificate.
     std::vector<tls_identity> identities = {};
-    /// The root certificates that are trusted to issue the certificates of peers. The system's store is not used.
+    /// The authorities that are trusted to issue the certificates of peers. An intermediate one needs no root. The
+    /// system's store is not used.
     std::string authorities = {};
     /// Certificate revocation lists. An issuer without a list here has revoked nothing. Delta lists and indirect
     /// lists are refused.
