@@ -37,7 +37,13 @@ group_driver::group_driver(hosted_group& group, shared_log* log, net::scope& wor
 }
 
 void group_driver::receive(const message& received, std::uint64_t cluster_id) {
-    const std::uint64_t own = group_.core().log().members().cluster_id;
+    const entry_log& log = group_.core().log();
+    // The log of a group that was bootstrapped by hand names its cluster id only at the first change of the members.
+    const std::uint64_t named = log.members().cluster_id;
+    const std::uint64_t own = named != 0 || log.last() == log_index() ? named : fed_by_;
+    if (own == 0 && std::holds_alternative<append_request>(received.body)) {
+        fed_by_ = cluster_id;
+    }
     // Two groups of one name count their terms and indexes independently. Raft would take their different entries for
     // equal ones, or let the later term overwrite the other group's committed log.
     const bool is_foreign = own != 0 && cluster_id != 0 && own != cluster_id;

@@ -106,6 +106,8 @@ private:
     net::monotonic_time leader_search_due_ = net::no_deadline;
     /// For each linked node that belongs to another group of this name, the time at which that is logged again.
     std::map<std::uint64_t, net::monotonic_time> foreign_log_due_;
+    /// The cluster id of the leader that has sent the first entries of the log.
+    std::uint64_t fed_by_ = 0;
     bool is_emptying_ = false;
 };
 
