@@ -177,7 +177,7 @@ BOOST_AUTO_TEST_CASE(an_intermediate_authority_can_be_the_only_one_and_revocatio
         client.authorities = branch.certificate();
         client.revocations = chosen == twist::revoked_leaf     ? branch.revoke({made.certificates})
                              : chosen == twist::revoked_branch ? in.lab.root.revoke({branch.certificate()})
-                                                               : branch.revoke({});
+                                                               : branch.revoke({}) + in.lab.root.revoke({});
         in.lab.client_context->replace(client);
         in.greet();
         BOOST_TEST(in.is_connected() == (chosen == twist::none),

@@ -46,7 +46,10 @@ long control_channel(BIO* /*channel*/, int command, long /*number*/, void* /*poi
     const int depth = X509_STORE_CTX_get_error_depth(&verification);
     // A root is trusted because it is among the authorities, so its own list need not cover it.
     if (depth > 0 && depth == sk_X509_num(X509_STORE_CTX_get0_chain(&verification)) - 1) {
-        return error == X509_V_ERR_UNABLE_TO_GET_CRL || error == X509_V_ERR_DIFFERENT_CRL_SCOPE;
+        // OpenSSL tries the list of an intermediate's issuer with the intermediate's own key. tls_setup has applied it.
+        const bool is_root = X509_self_signed(X509_STORE_CTX_get_current_cert(&verification), 0) == 1;
+        return error == X509_V_ERR_UNABLE_TO_GET_CRL || error == X509_V_ERR_DIFFERENT_CRL_SCOPE ||
+               (error == X509_V_ERR_CRL_SIGNATURE_FAILURE && !is_root);
     }
     // Otherwise, one revocation list would make every other issuer need a list, too. OpenSSL reports the same error for a
     // list that it cannot use, and that must not be forgiven.

@@ -4,6 +4,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/detail/identity.hpp>
 
+#include "cluster/lifting.hpp"
 #include "cluster/list_rules.hpp"
 #include "transport/own_address.hpp"
 
@@ -28,6 +29,9 @@ void join(codec::member& known, const codec::member& row) {
     const codec::member_zone zone = std::max(known.zone, row.zone);
     const std::uint64_t first_incarnation = std::max(known.first_incarnation, row.first_incarnation);
     const std::uint64_t ban = std::max(known.ban, row.ban);
+    // A newcomer lifts a row without knowing whether the ban was meant for that very copy.
+    const bool is_ban_evaded = known.is_banned() && !codec::is_guest(row.node) &&
+                               is_same_copy(known.first_incarnation, first_incarnation);
     const codec::member_standing standing{std::max(known.standing.step, row.standing.step)};
     if (row.incarnation > known.incarnation) {
         known = row;
@@ -43,7 +47,7 @@ void join(codec::member& known, const codec::member& row) {
     known.listing = listing;
     known.zone = zone;
     known.first_incarnation = first_incarnation;
-    known.ban = ban;
+    known.ban = is_ban_evaded ? std::max(ban, first_incarnation) : ban;
     known.standing = standing;
 }
 

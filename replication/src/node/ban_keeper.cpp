@@ -2,6 +2,7 @@
 
 #include <phoenix/replication/error.hpp>
 
+#include "cluster/lifting.hpp"
 #include "cluster/list_rules.hpp"
 
 #include <fmt/format.h>
@@ -127,9 +128,10 @@ void ban_keeper::enforce() {
     if (!stays_out() && list_.is_banned(self().node) && !shard_.is_stopping()) {
         const std::uint64_t ban = list_.rows().at(self().node).ban;
         if (!codec::is_guest(self().node) && list_.closings().is_fresh() &&
-            shard_.guard().is_valid_incarnation(ban)) {
+            shard_.guard().is_valid_incarnation(ban + lifting_step)) {
             // No member has seen the data of this node. It only seems older than the ban, as its clock is behind.
-            incarnations_.overtake(ban);
+            // Another newcomer may have lifted its first incarnation, which must not exceed the present one.
+            incarnations_.overtake(ban + lifting_step);
             members_.merge({.node = self().node, .first_incarnation = self().incarnation});
         } else {
             stay_out();

@@ -2,16 +2,11 @@
 
 #include <phoenix/replication/detail/identity.hpp>
 
+#include "cluster/lifting.hpp"
+
 #include <algorithm>
 
 namespace phoenix::replication::detail {
-
-namespace {
-
-/// A first incarnation is lifted by a multiple of this step. So its low bits still tell the copy from others.
-constexpr std::uint64_t lifting_step = 1U << 20;
-
-} // namespace
 
 crdt::detail::replica_renaming plan_renaming(const batch_vector& origins, const crdt::dot_vector& closed) {
     // The offset sets apart two processes of one node, whose writes different newcomers may bring along. It is small,
@@ -30,18 +25,20 @@ crdt::detail::replica_renaming plan_renaming(const batch_vector& origins, const 
     return renaming;
 }
 
-void lift_newcomers(member_list& list) {
-    for (const auto& [node, row] : list.rows()) {
-        if (node != list.self() && row.first_incarnation != 0 && row.is_banned()) {
-            const std::uint64_t steps = (row.ban - row.first_incarnation) / lifting_step + 1;
-            list.merge({.node = node, .first_incarnation = row.first_incarnation + steps * lifting_step});
+void lift_newcomers(member_list& known, const codec::raft_member_list& first) {
+    for (const codec::list_row& listed : first.rows) {
+        const auto row = known.rows().find(node_id(listed.node));
+        const std::uint64_t began = row != known.rows().end() ? row->second.first_incarnation : 0;
+        const std::uint64_t ban = std::max(listed.ban, listed.left_in);
+        if (listed.node != known.self() && !listed.is_member() && began != 0 && began <= ban) {
+            known.merge({.node = listed.node, .first_incarnation = lifted_above(began, ban)});
         }
     }
 }
 
 bool is_ban_of_copy(const session_peer& peer, std::uint64_t first) noexcept {
     const std::uint64_t known = peer.receiver_first_incarnation;
-    return first <= known && known <= peer.receiver_ban && (known - first) % lifting_step == 0;
+    return is_same_copy(first, known) && known <= peer.receiver_ban;
 }
 
 void early_writes::describe(codec::welcome& greeting) const {

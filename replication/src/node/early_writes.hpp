@@ -23,9 +23,9 @@ namespace phoenix::replication::detail {
 [[nodiscard]] crdt::detail::replica_renaming plan_renaming(const batch_vector& origins,
                                                            const crdt::dot_vector& closed);
 
-/// Takes the other newcomers in the list out of the bans of their ids. Their rows only seem to be that old, since their
-/// clocks are behind. Must be called when a node that has never been in a cluster adopts its first member list.
-void lift_newcomers(member_list& list);
+/// Keeps the other known newcomers out of the bans of their ids. Their rows may only seem to be that old, if their
+/// clocks are behind. A node that has never been in a cluster must call this before it adopts its first member list.
+void lift_newcomers(member_list& known, const codec::raft_member_list& first);
 
 /// True if the peer's ban was meant for the copy that began in the incarnation `first`, rather than for an earlier one.
 [[nodiscard]] bool is_ban_of_copy(const session_peer& peer, std::uint64_t first) noexcept;

@@ -732,11 +732,11 @@ void node_impl::adopt(const codec::raft_member_list& list) {
     if (list.number == 0) {
         return;
     }
+    if (has_run_without && list_.closings().is_fresh()) {
+        lift_newcomers(list_, list);
+    }
     list_.adopt(list);
     placed_.holders().adopt(list);
-    if (has_run_without && list_.closings().is_fresh()) {
-        lift_newcomers(list_);
-    }
     if (has_run_without) {
         enter_cluster();
     }

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace phoenix::replication::testing {
@@ -200,6 +201,25 @@ BOOST_FIXTURE_TEST_CASE(a_newcomer_is_not_taken_for_a_removed_one_that_another_n
     partition({6});
     world.run_for(20s);
     BOOST_TEST(second->admin().loading_obstacle() == "");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_late_newcomer_does_not_bring_a_removed_one_back, closed_cluster) {
+    const test_node& late = add_dialling({1});
+    const test_node& removed = add_dialling({1, 6});
+    partition({6, 7});
+    await([&late] { return late.links() == 1; });
+    heal();
+    partition({6});
+    await([&removed] { return !removed->is_loading(); });
+    world.kill(removed.machine());
+    world.run_for(20s);
+    BOOST_TEST_REQUIRE(forget(at(1), 7).reason == "");
+    heal();
+    world.run_for(30s);
+    BOOST_TEST(!late->is_loading());
+    for (const test_node* const each : {&std::as_const(at(1)), &late}) {
+        BOOST_TEST(forget(*each, 7).reason == "node 7 was removed already");
+    }
 }
 
 BOOST_FIXTURE_TEST_CASE(a_node_that_has_left_does_not_introduce_a_newcomer, closed_cluster) {

@@ -1,4 +1,5 @@
 // A program's task ends before its node stops.
+#include <phoenix/net/result.hpp>
 #include <phoenix/net/shielded.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/health.hpp>
@@ -12,6 +13,8 @@
 #include <functional>
 #include <stdexcept>
 #include <string>
+#include <system_error>
+#include <utility>
 
 namespace phoenix::replication::testing {
 
@@ -68,9 +71,15 @@ net::task<> fail_when_ready(node* own) {
     throw std::runtime_error("the service has failed");
 }
 
-net::task<> run_failing(node* own, std::string* error) {
+net::task<> fail_when_stopped() {
+    net::event never;
+    const auto ended = co_await net::as_result(never.wait());
+    throw std::runtime_error("the cleaning has failed: " + ended.error().message());
+}
+
+net::task<> run_failing(node* own, net::task<> service, std::string* error) {
     try {
-        co_await own->run(fail_when_ready(own));
+        co_await own->run(std::move(service));
     } catch (const std::runtime_error& e) {
         *error = e.what();
     }
@@ -97,12 +106,26 @@ BOOST_AUTO_TEST_CASE(a_failure_of_the_service_is_thrown_after_the_handover) {
     test_cluster here;
     here.add_mesh(3);
     here[1].serve = [&error](node& own) {
-        return run_failing(&own, &error);
+        return run_failing(&own, fail_when_ready(&own), &error);
     };
     here.await([&error] { return !error.empty(); });
     here.world.run_for(1s);
     BOOST_TEST(error == "the service has failed");
     BOOST_TEST(here[2]->open<crdt::grow_counter>("hits")->value() == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_failure_during_the_stop_is_thrown_and_logged) {
+    std::string error;
+    test_cluster here;
+    here.add_mesh(3);
+    here[1].serve = [&error](node& own) {
+        return run_failing(&own, fail_when_stopped(), &error);
+    };
+    here.settle();
+    here.world.stop(here.machine(1));
+    here.await([&here] { return !here.machine(1).is_up(); });
+    BOOST_TEST(error.starts_with("the cleaning has failed"), error);
+    BOOST_TEST(here[1].has_said("has failed while it was stopping"));
 }
 
 BOOST_AUTO_TEST_CASE(a_program_can_have_its_own_reason_not_to_be_ready) {

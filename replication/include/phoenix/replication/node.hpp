@@ -22,8 +22,6 @@
 // A write or a read can also wait for other nodes, and a client can move to another node without missing writes that it
 // has seen. docs/guides/consistency.md describes both.
 //
-// If untrusted clients can choose keys, seed the hash function first (crdt/strings.hpp).
-//
 // Use a node only on its loop's thread. Destroy it before the loop, but only after node::run() has ended. In the
 // example, loop::run() waits until node::run() has ended. A program that runs its own asio::io_context must do this
 // waiting itself, even if a handler throws: see examples/embed/embed-node.cpp.

@@ -21,6 +21,9 @@
 #include <utility>
 #include <vector>
 
+#include <sys/stat.h>
+#include <unistd.h>
+
 namespace phoenix::replication {
 
 namespace {
@@ -245,6 +248,17 @@ private:
     co_return paths;
 }
 
+/// The node could not read the files that another user creates, not even those of root.
+[[nodiscard]] net::task<net::file> lock_as_owner(std::string directory) {
+    net::file lock = co_await lock_directory(directory);
+    if (struct stat found{}; ::fstat(lock.native_descriptor(), &found) == 0 && found.st_uid != ::geteuid()) {
+        throw_error(errc::invalid_request, fmt::format("changing {}: expected its owner, the user {}, found "
+                                                       "the user {}: run this as the node's user",
+                                                       directory, found.st_uid, ::geteuid()));
+    }
+    co_return lock;
+}
+
 [[nodiscard]] net::task<> write_rollback_mark(std::string directory) {
     const std::string path = rollback_mark(directory);
     const net::file mark = co_await net::file::open(path, write_or_create);
@@ -367,12 +381,12 @@ net::task<> accept_rollback(std::string directory) {
     if (!length) {
         throw_error(errc::invalid_request, directory + " contains no data of a node");
     }
-    const net::file lock = co_await lock_directory(directory);
+    const net::file lock = co_await lock_as_owner(directory);
     co_await write_rollback_mark(directory);
 }
 
 net::task<directory_report> repair_directory(std::string directory) {
-    const net::file lock = co_await lock_directory(directory);
+    const net::file lock = co_await lock_as_owner(directory);
     std::vector<kept_record> records;
     manifest stored = co_await read_manifest(directory);
     const auto keep = [&](const record& each) {
