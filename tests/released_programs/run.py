@@ -98,6 +98,7 @@ def run_isolated(work):
     addresses = [f"{HOST}:791{number}" for number in (1, 2, 3)]
     with running(work, *(("hits", str(number), address, *addresses) for number, address in enumerate(addresses, 1))) as until_printed:
         until_printed("\n3\n", 2)
+        until_printed("has caught up", 3)  # until then, the program would log its retries
         program = code_in(work / "released/docs/guides/writing-a-peer.md", "python").replace(":790", ":791")
         printed = run(SYSTEM_PYTHON, "-c", program, env={**os.environ, "PYTHONPATH": str(work / "python")})
         if printed != "6\n":
