@@ -128,10 +128,11 @@ BOOST_FIXTURE_TEST_CASE(a_removal_first_brings_all_writes_to_the_disks_of_a_majo
     world.run_for(5s);
     BOOST_TEST_REQUIRE(listed_by(at(1)) == (ids{1, 2, 3, 4}));
     world.kill(machine(4));
-    world.stall_disk(machine(2), 8s);
+    // The stall outlasts the leader's first attempt to spread the writes.
+    world.stall_disk(machine(2), 14s);
     put(at(1), "late");
     world.run_for(1s);
-    BOOST_TEST(!await(1, list_of(at(1)).remove(4, departure::for_good, 3s)).is_ok());
+    BOOST_TEST(!await(1, list_of(at(1)).remove(4, departure::for_good, 10s)).is_ok());
     BOOST_TEST(listed_by(at(1)).size() == 4U);
     BOOST_TEST(await(1, list_of(at(1)).remove(4, departure::for_good, 20s)).is_ok());
 }
