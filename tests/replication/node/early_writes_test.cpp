@@ -8,7 +8,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
-#include <utility>
 #include <vector>
 
 namespace phoenix::replication::testing {
@@ -58,6 +57,21 @@ struct closed_cluster : test_cluster {
         partition({5});
         world.run_for(60s);
         BOOST_TEST_REQUIRE(at(1)->open<crdt::grow_counter>("hits")->value() == 7U);
+    }
+
+    /// Lets the newcomers 6 and 7 meet. While node 6 is cut off, node 7 joins, dies and is removed.
+    void remove_one_of_two_newcomers() {
+        add_dialling({1});
+        add_dialling({1, 6});
+        partition({6, 7});
+        await([this] { return at(6).links() == 1; });
+        heal();
+        partition({6});
+        await([this] { return !at(7)->is_loading(); });
+        world.kill(machine(7));
+        world.run_for(20s);
+        BOOST_TEST_REQUIRE(forget(at(1), 7).reason == "");
+        heal();
     }
 
     void expect_everywhere(std::uint64_t hits) {
@@ -181,45 +195,24 @@ BOOST_AUTO_TEST_CASE(such_a_copy_stays_out_if_it_is_removed_in_turn) {
 
 BOOST_FIXTURE_TEST_CASE(a_newcomer_is_not_taken_for_a_removed_one_that_another_newcomer_has_met,
                         closed_cluster) {
-    const test_node& first = add_dialling({1});
-    const test_node& second = add_dialling({1, 6});
+    remove_one_of_two_newcomers();
     partition({6, 7});
-    await([&first] { return first.links() == 1; });
-    heal();
-    partition({6});
-    await([&second] { return !second->is_loading(); });
-    world.kill(second.machine());
-    world.run_for(20s);
-    BOOST_TEST_REQUIRE(forget(at(1), 7).reason == "");
-    heal();
-    partition({6, 7});
-    world.jump_clock(second.machine(), -1h);
-    world.start(second.machine());
-    await([&first] { return first.links() == 1; });
+    world.jump_clock(machine(7), -1h);
+    world.start(machine(7));
+    await([this] { return at(6).links() == 1; });
     world.run_for(2s);
     heal();
     partition({6});
     world.run_for(20s);
-    BOOST_TEST(second->admin().loading_obstacle() == "");
+    BOOST_TEST(at(7)->admin().loading_obstacle() == "");
 }
 
 BOOST_FIXTURE_TEST_CASE(a_late_newcomer_does_not_bring_a_removed_one_back, closed_cluster) {
-    const test_node& late = add_dialling({1});
-    const test_node& removed = add_dialling({1, 6});
-    partition({6, 7});
-    await([&late] { return late.links() == 1; });
-    heal();
-    partition({6});
-    await([&removed] { return !removed->is_loading(); });
-    world.kill(removed.machine());
-    world.run_for(20s);
-    BOOST_TEST_REQUIRE(forget(at(1), 7).reason == "");
-    heal();
+    remove_one_of_two_newcomers();
     world.run_for(30s);
-    BOOST_TEST(!late->is_loading());
-    for (const test_node* const each : {&std::as_const(at(1)), &late}) {
-        BOOST_TEST(forget(*each, 7).reason == "node 7 was removed already");
-    }
+    BOOST_TEST(!at(6)->is_loading());
+    BOOST_TEST(forget(at(1), 7).reason == "node 7 was removed already");
+    BOOST_TEST(forget(at(6), 7).reason == "node 7 was removed already");
 }
 
 BOOST_FIXTURE_TEST_CASE(a_node_that_has_left_does_not_introduce_a_newcomer, closed_cluster) {
