@@ -24,7 +24,8 @@ namespace {
 [[nodiscard]] bool is_dedicated(const std::filesystem::path& directory) {
     namespace fs = std::filesystem;
     const auto is_foreign_folder = [](const fs::directory_entry& each) {
-        return each.is_directory() && each.path().filename() != "raft" &&
+        std::error_code unreachable; // a link may lead nowhere
+        return each.is_directory(unreachable) && each.path().filename() != "raft" &&
                each.path().filename() != "lost+found";
     };
     return (fs::status(directory).permissions() & fs::perms::sticky_bit) == fs::perms::none &&

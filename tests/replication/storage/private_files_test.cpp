@@ -53,6 +53,7 @@ BOOST_FIXTURE_TEST_CASE(the_first_start_makes_a_directory_private, public_direct
     std::ofstream(top / "outside") << "text";
     std::filesystem::create_symlink(top / "outside", path + "/link");
     set_mode("link", 0644);
+    std::filesystem::create_symlink(path + "/circle", path + "/circle");
     lock();
     BOOST_TEST(mode_of("") == 0700U);
     for (const char* const name : {"segment-1", "stamp", "lock"}) {
