@@ -11,8 +11,8 @@ phoenix_optimize(phoenix_node O3
   shard/gc/memory_census shard/notifier shard/progress/ack_exchange shard/progress/ack_guard
   shard/progress/change_history shard/progress/link_agenda shard/progress/peer_table shard/replicator shard/shard
   shard/store/object_slabs shard/store/object_store shard/store/object_table shard/store/plain_changes
-  shard/store/working_set shard/update_log shard/write_custody transport/authenticated_transport transport/frame_stream
-  transport/mac transport/protocol_host transport/session transport/socket_transport)
+  shard/store/working_set shard/update_log shard/write_custody transport/aes_gcm transport/frame_stream
+  transport/protocol_host transport/record_cipher transport/record_transport transport/session transport/socket_transport)
 phoenix_optimize(phoenix_node Os
   base/error base/format_rules base/identity base/reflection base/shape cluster/clock_exchange cluster/clock_rules
   cluster/departure_rules cluster/format_catalog cluster/holder_record cluster/identity_watch cluster/list_exchange
@@ -35,7 +35,7 @@ phoenix_optimize(phoenix_node Os
   shard/repair/object_fetcher shard/repair/object_server shard/repair/peer_comparison shard/repair/peer_repair
   shard/repair/repair_link shard/repair/repair_server shard/shard_report shard/transfer storage/data_directory
   storage/file_io storage/journal_reader storage/length_file storage/segment_pool telemetry transport/admission
-  transport/certificate_watch transport/close_reason transport/command_link transport/dialer transport/discovery
+  transport/credential_watch transport/close_reason transport/command_link transport/dialer transport/discovery
   transport/handshake
   transport/handshaker transport/link_credentials transport/own_address transport/refusal_list
   transport/security_options transport/session_acceptor transport/session_host transport/session_opener

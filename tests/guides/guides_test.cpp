@@ -617,8 +617,8 @@ net::task<> use_client(node& node) {
     accept_client_writes<counter>(node);
     co_await node.caught_up();
     net::loop& loop = co_await net::this_loop();
-    const std::string secret = node.admin().options().secret;
-    const client_options options{.cluster = "tea", .secret = secret, .members = {"10.0.0.1:7900"}};
+    const std::string client_key = client_key_of(node.admin().options().secret);
+    const client_options options{.cluster = "tea", .secret = client_key, .members = {"10.0.0.1:7900"}};
     client client(loop, options);
     co_await net::when_any(client.run(), add_three(client));
     co_await settle();

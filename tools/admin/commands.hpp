@@ -15,6 +15,7 @@ using action = std::function<exit_code()>;
 
 // Each of these adds its help and its options to `command`. The returned action owns the values of the options.
 [[nodiscard]] action define_backup(CLI::App& command);
+[[nodiscard]] action define_client_key(CLI::App& command);
 [[nodiscard]] action define_conflicts(CLI::App& command);
 [[nodiscard]] action define_diff(CLI::App& command);
 [[nodiscard]] action define_finalize_upgrade(CLI::App& command);

@@ -27,7 +27,8 @@ int main(int argc, char** argv) {
           std::pair("verify", &define_verify), std::pair("repair", &define_repair),
           std::pair("diff", &define_diff), std::pair("conflicts", &define_conflicts),
           std::pair("finalize-upgrade", &define_finalize_upgrade), std::pair("journal", &define_journal),
-          std::pair("accept-rollback", &define_accept_rollback), std::pair("frames", &define_frames)}) {
+          std::pair("accept-rollback", &define_accept_rollback), std::pair("frames", &define_frames),
+          std::pair("client-key", &define_client_key)}) {
         CLI::App* const command = app.add_subcommand(name);
         command->set_version_flag("--version", version);
         actions[name] = define(*command);

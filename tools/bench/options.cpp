@@ -152,7 +152,7 @@ void add_loop_options(CLI::App& app, given_options& given, command& made) {
 void add_link_options(CLI::App& app, given_options& given, command& made) {
     app.add_option(
            "--frame-authentication", given.frame_authentication,
-           "Protects the link between the nodes if it has no TLS; preferred and required both turn it on")
+           "Encrypts and authenticates the link between the nodes if it has no TLS, unless this is off")
         ->check(CLI::IsMember({"off", "preferred", "required"}))
         ->excludes("--server")
         ->capture_default_str();

@@ -1,12 +1,14 @@
 """Reads and changes the objects of a cluster, as a client of one node.
 
-  python -m phoenix 127.0.0.1:7901 --cluster tea --secret-file secret update counter hits increment 3
+  python -m phoenix 127.0.0.1:7901 --cluster tea --secret-file client-key update counter hits increment 3
 
 Strings are printed in quotes. FlatBuffers tables are printed and given as the hexadecimal digits of their buffers.
 """
 
 import argparse
+import codecs
 import logging
+import re
 import sys
 import time
 from collections.abc import Mapping
@@ -25,7 +27,7 @@ def parse_options():
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("addresses", metavar="HOST:PORT,...", help="where the nodes listen for their peers")
     parser.add_argument("--cluster", required=True)
-    parser.add_argument("--secret-file", required=True, type=Path, help="its first line is the cluster's secret")
+    parser.add_argument("--secret-file", required=True, type=Path, help="its first line is a client key or the secret")
     parser.add_argument("--timeout", type=float, default=10, metavar="SECONDS", help="for finding a node (default: 10)")
     parser.add_argument("--repair-tree-only", action="store_true", help="the nodes have this option")
     commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
@@ -87,11 +89,23 @@ def shared_types(client):
     return types
 
 
+def read_secret(path: Path) -> bytes:
+    data = path.read_bytes()
+    if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        raise ValueError(f"{path}: expected UTF-8, found UTF-16: save the file as UTF-8")
+    for number, line in enumerate(map(bytes.strip, data.removeprefix(codecs.BOM_UTF8).split(b"\n")), 1):
+        if re.match(rb"#|-----|(//|;|--).* ", line):
+            raise ValueError(f"{path}: expected a secret, found a comment or the armour of a key on line {number}: remove it")
+        if line:
+            return line
+    raise ValueError(f"{path}: expected a secret, found an empty file")
+
+
 def main():
     options = parse_options()
     # The final error names each failure, so only `watch` logs them as well.
     logging.basicConfig(format="phoenix: %(message)s", level="INFO" if options.command == "watch" else "ERROR")
-    secret = options.secret_file.read_bytes().strip().split(b"\n")[0].strip()
+    secret = read_secret(options.secret_file)
 
     def connect(types):
         return Client(options.addresses.split(","), options.cluster, secret, types, timeout=options.timeout,

@@ -1,4 +1,4 @@
-"""An authenticated connection to a member. See "Frames", "Payloads" and "Opening a connection" in docs/reference/wire.md."""
+"""An encrypted connection to a member. See "Frames", "Payloads" and "Opening a connection" in docs/reference/wire.md."""
 
 import hashlib
 import hmac
@@ -10,6 +10,7 @@ from types import SimpleNamespace
 
 import flatbuffers
 from crc32c import crc32c
+from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 import phoenix_generated as schema
@@ -23,7 +24,8 @@ WIRE_VERSION = 20
 CLIENT_NODE = 2**64 - 2
 FRAME_BYTES_MAX = 1024 * 1024  # until the member has announced its limit
 RECORD_BYTES_MAX = 16 * 1024
-OFFERS_RECORDS = 1  # a bit of the features in a hello
+RECORDS_A_KEY = 2**16
+OFFERS_ENCRYPTION = 4  # a bit of the features in a hello
 TIMEOUT_SECONDS = 10
 LASTING_BYE_CODES = {1, 2, 3, 4, 13}  # a violation of the protocol, or another version, cluster, secret or security
 
@@ -72,17 +74,30 @@ def decode(table, payload):
     return message
 
 
-class Gmac:
-    """The tags of the records in one direction."""
+class Records:
+    """The cipher of the records in one direction."""
 
-    def __init__(self, key):
-        self.cipher = AESGCM(key)
+    def __init__(self, key: bytes) -> None:
+        self.key = key
         self.number = 0
 
-    def next_tag(self, record):
-        nonce = struct.pack("<Q4x", self.number)
+    def seal(self, data: bytes) -> bytes:
+        nonce = self._next_nonce()
+        return struct.pack("<Q", len(data)) + self.cipher.encrypt(nonce, data, None)
+
+    def open(self, data_and_tag: bytes) -> bytes:
+        nonce = self._next_nonce()
+        try:
+            return self.cipher.decrypt(nonce, data_and_tag, None)
+        except InvalidTag:
+            raise ConnectionError("a record was altered") from None
+
+    def _next_nonce(self) -> bytes:
+        period, index = divmod(self.number, RECORDS_A_KEY)
+        if index == 0:
+            self.cipher = AESGCM(hmac.digest(self.key, struct.pack("<Q", period), "sha256"))
         self.number += 1
-        return self.cipher.encrypt(nonce, b"", record)
+        return struct.pack("<Q4x", self.number - 1)
 
 
 class Link:
@@ -94,7 +109,7 @@ class Link:
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.input = bytearray()  # received, but not yet read
         self.verified = bytearray()  # the unread data of records
-        self.outgoing = self.incoming = None  # a Gmac, once records have begun
+        self.outgoing = self.incoming = None  # Records, after the proofs
         try:
             self._shake_hands(cluster, secret, type_ids)
         except BaseException:
@@ -104,23 +119,21 @@ class Link:
     def _shake_hands(self, cluster, secret, type_ids):
         our_hello = self.send("Hello", wireMin=WIRE_VERSION, wireMax=WIRE_VERSION, cluster=cluster, node=CLIENT_NODE,
                               incarnation=1 + secrets.randbits(48), nonce=secrets.token_bytes(32),
-                              features=OFFERS_RECORDS)
+                              features=OFFERS_ENCRYPTION)
         their_hello = self._expect("Hello")
         transcript = sha256(sha256(our_hello) + sha256(their_hello))
-        # The proofs cover both hellos, so an attacker who clears this bit makes the handshake fail.
-        uses_records = decode("Hello", their_hello).features & OFFERS_RECORDS
+        if not decode("Hello", their_hello).features & OFFERS_ENCRYPTION:
+            raise Refused("the member does not offer encryption: upgrade it")
 
         def mac(label):
             return hmac.digest(secret, label + b"\0" + transcript, "sha256")
 
         self.send("Proof", mac=mac(b"phoenix dialer"))
-        if uses_records:
-            self.outgoing = Gmac(mac(b"phoenix dialer records"))
+        self.outgoing = Records(mac(b"phoenix dialer records"))
         proof = decode("Proof", self._expect("Proof"))
         if not hmac.compare_digest(bytes(proof.mac), mac(b"phoenix acceptor")):
             raise Refused("wrong proof: compare the secrets")
-        if uses_records:
-            self.incoming = Gmac(mac(b"phoenix acceptor records"))
+        self.incoming = Records(mac(b"phoenix acceptor records"))
 
         limits = schema.LimitsT()
         limits.frameBytesMax = FRAME_BYTES_MAX
@@ -143,13 +156,10 @@ class Link:
         """Sends a message, and returns its payload."""
         payload = encode(table, fields)
         body = struct.pack("<BBxxII", KINDS[table], table in BULK, len(payload), len(payload)) + payload
-        frame = struct.pack("<I", crc32c(body)) + body + bytes(-len(payload) % 8)
+        frame = struct.pack("<I", 0 if self.outgoing else crc32c(body)) + body + bytes(-len(payload) % 8)
         for start in range(0, len(frame), RECORD_BYTES_MAX):
             data = frame[start:start + RECORD_BYTES_MAX]
-            if self.outgoing:
-                data = struct.pack("<Q", len(data)) + data
-                data += self.outgoing.next_tag(data)
-            self.socket.sendall(data)
+            self.socket.sendall(self.outgoing.seal(data) if self.outgoing else data)
         return payload
 
     def receive(self):
@@ -158,7 +168,7 @@ class Link:
         crc, kind, length = struct.unpack("<IB3xI4x", header)
         require(length <= self.frame_bytes_max, f"expected at most {self.frame_bytes_max} bytes, found {length}")
         payload = self._read(length + -length % 8)[:length]
-        require(crc == crc32c(header[4:] + payload), "a frame has a wrong checksum")
+        require(self.incoming or crc == crc32c(header[4:] + payload), "a frame has a wrong checksum")
         require(kind in TABLES or kind >= 128, f"expected a frame for clients, found kind {kind}")
         if kind == KINDS["Bye"]:
             bye = decode("Bye", payload)
@@ -175,12 +185,9 @@ class Link:
         if not self.incoming:
             return self._read_socket(size)
         while len(self.verified) < size:
-            header = self._read_socket(8)
-            length = int.from_bytes(header, "little")
+            length = int.from_bytes(self._read_socket(8), "little")
             require(1 <= length <= RECORD_BYTES_MAX, f"a record has the impossible length {length}")
-            data, tag = self._read_socket(length), self._read_socket(16)
-            require(hmac.compare_digest(tag, self.incoming.next_tag(header + data)), "a record was altered")
-            self.verified += data
+            self.verified += self.incoming.open(self._read_socket(length + 16))
         data = bytes(self.verified[:size])
         del self.verified[:size]
         return data

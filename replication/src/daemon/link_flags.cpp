@@ -50,11 +50,19 @@ void link_flags::add_modes(CLI::App& app, security_options& security) {
         ->check(CLI::IsMember(tls_modes()));
     app.add_flag(prefix_ + "-secret-optional", security.is_secret_optional,
                  "Accept a certified peer that has no secret, although this node has one");
+    bind_choice(
+        app, "--link-encryption", security.encryption,
+        "Encrypts links without TLS: required, preferred (also accepts peers that cannot encrypt) or off "
+        "(links are only authenticated, if the other end has chosen that, too)",
+        {{"off", link_encryption::off},
+         {"preferred", link_encryption::preferred},
+         {"required", link_encryption::required}});
     using enum frame_authentication;
-    bind_choice(app, "--frame-authentication", security.frames,
-                "Protects links without TLS against changes on their way: off, preferred (used with peers "
-                "that support it) or required",
-                {{"off", off}, {"preferred", preferred}, {"required", required}});
+    bind_choice(
+        app, "--frame-authentication", security.frames,
+        "Protects unencrypted links against changes on their way: off (also turns encryption off), preferred "
+        "(used with peers that support it) or required",
+        {{"off", off}, {"preferred", preferred}, {"required", required}});
 }
 
 void link_flags::apply(security_options& made, bool has_secret) const {

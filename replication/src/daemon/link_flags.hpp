@@ -22,7 +22,8 @@ public:
     link_flags(const link_flags&) = delete;
     link_flags& operator=(const link_flags&) = delete;
 
-    /// Adds PREFIX-tls, PREFIX-secret-optional and --frame-authentication. `security` must outlive the parsing.
+    /// Adds PREFIX-tls, PREFIX-secret-optional, --link-encryption and --frame-authentication. `security` must outlive
+    /// the parsing.
     void add_modes(CLI::App& app, security_options& security);
 
     /// Reads the files into `security`, on a loop of its own. Flags that were not given change nothing. Throws

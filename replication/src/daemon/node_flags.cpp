@@ -338,6 +338,10 @@ void node_flags::apply_files() {
         options_.secret = secrets.front();
         options_.secret_fallbacks.assign(secrets.begin() + 1, secrets.end());
         flags_.warn_if_exposed(secret_file_);
+        // A pipe can be read only once.
+        if (std::filesystem::is_regular_file(secret_file_)) {
+            options_.security.watched_secret_file = secret_file_;
+        }
     }
 }
 

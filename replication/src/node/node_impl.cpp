@@ -19,8 +19,8 @@
 #include "node/node_metrics.hpp"
 #include "shard/shard_report.hpp"
 #include "transport/admission.hpp"
-#include "transport/mac.hpp"
 #include "transport/rpc_service.hpp"
+#include "transport/secrets.hpp"
 
 #include <fmt/format.h>
 
@@ -55,9 +55,14 @@ namespace {
     return options;
 }
 
-[[nodiscard]] shard_options shard_options_of(const node_options& options) {
+[[nodiscard]] repair_keys repair_keys_of(const std::string& cluster, const std::string& secret) {
+    return {repair_key_of(cluster, secret), repair_key_of(cluster, client_key_of(secret))};
+}
+
+[[nodiscard]] shard_options shard_options_of(const node_options& options,
+                                             std::shared_ptr<const repair_keys> keys) {
     return {options.cluster,
-            repair_key_of(options.cluster, options.secret),
+            std::move(keys),
             options.memory_max,
             memory_shares_of(options).objects_share,
             options.clients.client_bytes_max,
@@ -81,6 +86,7 @@ namespace {
 
 [[gnu::cold]] node_impl::node_impl(net::loop& owner, type_registry types, const node_options& options)
     : loop_(owner), cluster_(validated(options).cluster),
+      repair_keys_(std::make_shared<repair_keys>(repair_keys_of(options.cluster, options.secret))),
       zone_(options.zone.empty() ? 0 : crdt::bytes_hash(options.zone) | 1U), types_(std::move(types)),
       list_(options.id), members_(list_, options.tuning.delta.frames, options.tuning.delta.acks.nodes_max,
                                   [this] { members_changed(); }),
@@ -95,10 +101,10 @@ namespace {
                                              options.directory, durability_options_of(options))),
       rpc_(std::make_shared<rpc_service>(owner, options.id, options.tuning.delta.frames)),
       shard_({owner, types_, members_, clocks_, *rpc_.service(), work_, *this, log_.get()},
-             first_identity(owner, options), shard_options_of(options)),
+             first_identity(owner, options), shard_options_of(options, repair_keys_)),
       placed_({owner, types_, list_, clocks_, shard_, work_, log_.get(),
                options.tuning.keyspaces.log_bytes_max, std::bind_front(&restoration::may_open, &restore_)},
-              shard_options_of(options)),
+              shard_options_of(options, repair_keys_)),
       restore_({owner, shard_, placed_, backups_, list_.formats(), log_.get(), work_}, options),
       shard_defaults_(shard_settings_of(options)),
       mesh_(owner, handshake_of(options, types_, self()), session_options_of(options), *this),
@@ -163,8 +169,10 @@ void node_impl::add_optional_parts(const node_options& options) {
     } else {
         mesh_.announce_feature(codec::feature::no_pubsub);
     }
-    parts_.clients = make_clients != nullptr ? make_clients(*this, *this, options) : make_clients_stand_in();
-    add(*parts_.clients);
+    if (make_clients != nullptr) {
+        parts_.clients = make_clients(*this, *this, options);
+        add(*parts_.clients);
+    }
 }
 
 void node_impl::add(service& added) {
@@ -536,6 +544,10 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
         if (loop_.log_messages().enabled(net::log_level::trace)) {
             trace(from, frame);
         }
+        if (from.peer().replica.node == codec::client_node && !parts_.clients) [[unlikely]] {
+            throw_error(errc::invalid_request, "this member serves no clients: call accept_client_reads() or "
+                                               "accept_client_writes() in its program");
+        }
         protocols_.receive(loop_.now(), from, frame);
         if (is_part(frame.kind()) && loop_.buggify("replication.breaks_between_parts")) {
             net::throw_error(net::make_error(ECONNRESET), "the simulation breaks the connection here");
@@ -832,14 +844,14 @@ node_status node_impl::status(status_scope scope) const {
     return now;
 }
 
-digest256 repair_key_of(const std::string& cluster, const std::string& secret) {
-    return hmac_sha256(secret, "state index", std::as_bytes(std::span(cluster)));
+void node_impl::secret_changed(const std::string& preferred) {
+    *repair_keys_ = repair_keys_of(cluster_, preferred);
 }
 
 shard_settings node_impl::shard_settings_of(const node_options& options) {
     return {.loop = &loop_,
             .types = types_,
-            .shard = shard_options_of(options),
+            .shard = shard_options_of(options, repair_keys_),
             .members = &list_,
             .clocks = &clocks_,
             .census = &shard_.census(),
@@ -898,7 +910,7 @@ net::task<result<transfer_status>> node_impl::request_full_sync(node_id peer) {
 
 void node_impl::set_memory_shares(const node_options& options) {
     memory_ = memory_shares_of(options);
-    shard_.set_memory_shares(shard_options_of(options));
+    shard_.set_memory_shares(shard_options_of(options, repair_keys_));
     if (log_) {
         log_->set_backlog_max(memory_.journal.share);
     }

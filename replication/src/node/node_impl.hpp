@@ -49,9 +49,6 @@ namespace phoenix::replication::detail {
 [[nodiscard]] handshake_options handshake_of(const node_options& options, const type_registry& types,
                                              const crdt::replica_id& self);
 
-/// Returns the key with which the members of a cluster hash their objects.
-[[nodiscard]] digest256 repair_key_of(const std::string& cluster, const std::string& secret);
-
 class node_impl final : private mesh_handler, private shard_host, private member_host, private client_host {
 public:
     node_impl(net::loop& owner, type_registry types, const node_options& options);
@@ -238,6 +235,7 @@ private:
     void fenced(std::uint64_t highest) override { incarnations_.hear_of(highest); }
 
     void mismatched(const greeting& met, const std::string& address) override;
+    void secret_changed(const std::string& preferred) override;
 
     [[nodiscard]] std::uint64_t cluster_id() const override { return identity_.cluster_id(); }
 
@@ -348,6 +346,7 @@ private:
 
     net::loop& loop_;
     const std::string cluster_;
+    const std::shared_ptr<repair_keys> repair_keys_;
     /// See codec::member_zone::id.
     const std::uint64_t zone_;
     /// True if the disk had members or changes of an earlier process in a cluster.

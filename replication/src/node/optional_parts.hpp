@@ -31,7 +31,7 @@ struct optional_parts {
     std::shared_ptr<presence_protocol> rooms = {};
     /// The pubsub_service, or null.
     std::unique_ptr<protocol> channels = {};
-    /// The client_server, or its stand-in.
+    /// The client_server, or null.
     std::unique_ptr<protocol> clients = {};
 };
 
@@ -58,9 +58,6 @@ template <class Part, class Base>
 
 [[nodiscard, gnu::weak]] std::unique_ptr<protocol> make_clients(node_impl& core, client_host& host,
                                                                 const node_options& options);
-
-/// Returns a protocol that closes the link of each client, and tells it why.
-[[nodiscard]] std::unique_ptr<protocol> make_clients_stand_in();
 
 /// A call of this function links the server for clients.
 [[nodiscard]] client_server& clients_of(const node_impl& core);

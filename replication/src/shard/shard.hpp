@@ -41,8 +41,7 @@ namespace phoenix::replication::detail {
 /// The fields have the meanings of those in node_options.
 struct shard_options {
     std::string cluster;
-    /// The key with which all replicas hash their objects.
-    digest256 repair_key;
+    std::shared_ptr<const repair_keys> keys;
     std::size_t memory_max;
     std::size_t objects_share;
     std::size_t client_bytes_max;

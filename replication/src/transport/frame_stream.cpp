@@ -1,6 +1,6 @@
 #include "transport/frame_stream.hpp"
 
-#include "transport/authenticated_transport.hpp"
+#include "transport/record_transport.hpp"
 
 namespace phoenix::replication {
 
@@ -37,9 +37,16 @@ net::task<std::optional<codec::received_frame>> frame_stream::read() {
     }
 }
 
-void frame_stream::authenticate(const record_keys& keys) {
-    transport_ =
-        std::make_unique<authenticated_transport>(std::move(transport_), keys, std::exchange(arrived_, {}));
+void frame_stream::begin_records(const record_keys& keys) {
+    replace(std::make_unique<record_transport>(std::move(transport_), keys, std::exchange(arrived_, {})));
+}
+
+void frame_stream::replace(std::unique_ptr<transport> connection) noexcept {
+    transport_ = std::move(connection);
+    if (const link_protection protection = transport_->protection();
+        protection == link_protection::encrypted || protection == link_protection::tls) {
+        reader_.ignore_checksums();
+    }
 }
 
 } // namespace phoenix::replication

@@ -70,11 +70,11 @@ public:
         reader_.set_limits(bounds);
     }
 
-    /// Sends and expects all further frames in authenticated records. Call between two reads, and between two writes.
-    void authenticate(const record_keys& keys);
+    /// Sends and expects all further frames in records. Call between two reads, and between two writes.
+    void begin_records(const record_keys& keys);
 
     /// Continues on another transport. Precondition: nothing was read yet.
-    void replace(std::unique_ptr<transport> connection) noexcept { transport_ = std::move(connection); }
+    void replace(std::unique_ptr<transport> connection) noexcept;
 
     /// Exchanges the connections of two streams, with their unread data. The state of the decompression stays.
     void swap_connections(frame_stream& other) noexcept {

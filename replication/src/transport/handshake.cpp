@@ -7,11 +7,14 @@
 #include "base/options_check.hpp"
 #include "transport/admission.hpp"
 #include "transport/link_credentials.hpp"
+#include "transport/mac.hpp"
+#include "transport/secrets.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <cstring>
+#include <ranges>
 #include <string_view>
 #include <utility>
 
@@ -19,7 +22,18 @@ namespace phoenix::replication {
 
 namespace {
 
-constexpr std::size_t secret_bytes_min = 16;
+[[nodiscard]] bool waives_encryption(const security_options& options) noexcept {
+    return options.encryption == link_encryption::off || options.frames == frame_authentication::off;
+}
+
+[[nodiscard]] link_protection records_between(std::uint64_t ours, std::uint64_t theirs) noexcept {
+    namespace bits = codec::hello_feature;
+    const std::uint64_t both = ours & theirs;
+    if ((both & (bits::encryption | bits::waives_encryption)) == bits::encryption) {
+        return link_protection::encrypted;
+    }
+    return (both & bits::frame_authentication) != 0 ? link_protection::authenticated : link_protection::none;
+}
 
 [[nodiscard]] std::string describe_versions(std::uint16_t lowest, std::uint16_t highest) {
     return std::to_string(lowest) + (lowest != highest ? fmt::format(" to {}", highest) : "");
@@ -41,6 +55,9 @@ void handshake_options::validate(const char* owner) const {
     expect(std::ranges::all_of(secret_fallbacks,
                                [](const std::string& each) { return each.size() >= secret_bytes_min; }),
            "secret_fallbacks", "secrets of at least 16 bytes");
+    expect(self.node == codec::client_node ||
+               (!is_client_key(secret) && std::ranges::none_of(secret_fallbacks, is_client_key)),
+           "secret", "the cluster's secret, since a client key admits only clients");
     expect(secret_fallbacks.size() <= secret_fallbacks_max, "secret_fallbacks", "at most 15 secrets");
     expect(compression_window_bytes >= codec::compression_window_min &&
                compression_window_bytes <= codec::compression_window_max,
@@ -53,7 +70,9 @@ void handshake_options::validate(const char* owner) const {
 handshake::handshake(side which, const handshake_options& options, const moment& at,
                      std::function<std::uint64_t(node_id)> highest_incarnation_of, admission admit)
     : side_(which), options_(options), at_(at), highest_incarnation_of_(std::move(highest_incarnation_of)),
-      admit_(std::move(admit)), secret_(at.secret) {
+      admit_(std::move(admit)),
+      secret_(at.secret - 1 < options.secret_fallbacks.size() ? options.secret_fallbacks[at.secret - 1]
+                                                              : options.secret) {
     options_.validate();
     codec::hello mine;
     mine.cluster = options_.cluster;
@@ -83,8 +102,6 @@ handshake::reaction handshake::react(const codec::frame& frame) {
 }
 
 void handshake::check_invariants() const {
-    PHOENIX_ASSERT(secret_ <= options_.secret_fallbacks.size(),
-                   "a handshake uses a secret that this node has", secret_, options_.secret_fallbacks.size());
     PHOENIX_ASSERT(expected_ == expected::hello || peer_.replica.node != options_.self.node,
                    "a handshake continues only with another node", peer_.replica.node, options_.self.node);
     PHOENIX_ASSERT(!has_proved_ || side_ == side::dialer || is_authenticated(),
@@ -188,6 +205,10 @@ handshake::reaction handshake::take_proof(const codec::frame& frame) {
                         describe(options_.self.node), describe(peer_.replica.node)));
     }
     expected_ = expected::welcome;
+    if (!secret_.empty()) {
+        peer_.secret_digest = repair_key_of(options_.cluster, secret_);
+        peer_.has_client_key = side_ == side::acceptor && is_client_key(secret_);
+    }
     const std::uint64_t highest = peer_.is_admin_client() ? 0 : highest_incarnation_of_(peer_.replica.node);
     // A peer with an outdated incarnation is refused only while it is loading its state (and so sends 0 as its time).
     // Once it has loaded, it is accepted, because it may have batches that the other nodes lack.
@@ -339,8 +360,9 @@ std::uint64_t handshake::hello_features() const noexcept {
     if (at_.channel != nullptr) {
         return options_.secret.empty() ? codec::hello_feature::no_secret : 0;
     }
-    return options_.security.frames != frame_authentication::off ? codec::hello_feature::frame_authentication
-                                                                 : 0;
+    namespace bits = codec::hello_feature;
+    return bits::encryption | (waives_encryption(options_.security) ? bits::waives_encryption : 0) |
+           (options_.security.frames != frame_authentication::off ? bits::frame_authentication : 0);
 }
 
 void handshake::check_certificate(const codec::hello& theirs) const {
@@ -374,11 +396,21 @@ void handshake::agree_on_protection(const codec::hello& theirs) {
                                                 "has none: give it the secret, or make the secret optional",
                                                 self, peer));
         }
+        if (!uses_secret_) {
+            secret_.clear();
+        }
         return;
     }
-    authenticates_frames_ =
-        (hello_features() & theirs.features & codec::hello_feature::frame_authentication) != 0;
-    if (!authenticates_frames_ && options_.security.frames == frame_authentication::required) {
+    records_ = records_between(hello_features(), theirs.features);
+    if (records_ != link_protection::encrypted && options_.security.encryption == link_encryption::required &&
+        !waives_encryption(options_.security)) {
+        throw handshake_refused(
+            close_reason::unprotected,
+            fmt::format("{} requires encryption, and {} does not offer it: upgrade the latter, or set "
+                        "security.encryption (--link-encryption) of the former to preferred",
+                        self, peer));
+    }
+    if (records_ == link_protection::none && options_.security.frames == frame_authentication::required) {
         throw handshake_refused(
             close_reason::unprotected,
             fmt::format("{} requires authenticated frames, and {} does not offer them: turn them on there",
@@ -386,21 +418,21 @@ void handshake::agree_on_protection(const codec::hello& theirs) {
     }
 }
 
-std::string_view handshake::secret_at(std::size_t number) const {
-    if (!uses_secret_) {
-        return "";
-    }
-    return number == 0 ? options_.secret : options_.secret_fallbacks[number - 1];
-}
-
 bool handshake::accept_mac(const digest256& theirs) {
-    if (side_ == side::dialer) {
+    if (side_ == side::dialer || !uses_secret_) {
         // The acceptor must make its proof with the same secret as the dialer.
-        return equal_in_constant_time(theirs, mac_of(side::acceptor, secret_));
+        return equal_in_constant_time(theirs,
+                                      mac_of(side_ == side::dialer ? side::acceptor : side::dialer, secret_));
+    }
+    std::vector<std::string> accepted = options_.secret_fallbacks;
+    accepted.push_back(options_.secret);
+    if (peer_.replica.node == codec::client_node) {
+        accepted.append_range(accepted | std::views::transform(client_key_of) |
+                              std::ranges::to<std::vector>());
     }
     bool is_found = false;
     // All secrets are compared, so that timing does not reveal which one matched.
-    for (std::size_t each = 0; each <= options_.secret_fallbacks.size(); ++each) {
+    for (const std::string& each : accepted) {
         if (equal_in_constant_time(theirs, mac_of(side::dialer, each))) {
             secret_ = each;
             is_found = true;
@@ -418,11 +450,11 @@ digest256 handshake::transcript() const {
     return sha256({sha256({dialers}), sha256({acceptors})});
 }
 
-digest256 handshake::mac_of(side which, std::size_t secret) const {
+digest256 handshake::mac_of(side which, std::string_view secret) const {
     using namespace std::string_view_literals;
     // All labels include their final zero byte.
-    return hmac_sha256(secret_at(secret),
-                       which == side::dialer ? "phoenix dialer\0"sv : "phoenix acceptor\0"sv, transcript());
+    return hmac_sha256(secret, which == side::dialer ? "phoenix dialer\0"sv : "phoenix acceptor\0"sv,
+                       transcript());
 }
 
 codec::frame handshake::proof_of(side which) const {
@@ -432,14 +464,16 @@ codec::frame handshake::proof_of(side which) const {
 std::optional<record_keys> handshake::keys() const {
     PHOENIX_ASSERT(has_proved_ || is_authenticated(), "the keys depend on the secret that the proof uses",
                    expected_);
-    if (!authenticates_frames_) {
+    if (records_ == link_protection::none) {
         return std::nullopt;
     }
     using namespace std::string_view_literals;
     const digest256 both = transcript();
-    const digest256 dialers = hmac_sha256(secret_at(secret_), "phoenix dialer records\0"sv, both);
-    const digest256 acceptors = hmac_sha256(secret_at(secret_), "phoenix acceptor records\0"sv, both);
-    return side_ == side::dialer ? record_keys{dialers, acceptors} : record_keys{acceptors, dialers};
+    const digest256 dialers = hmac_sha256(secret_, "phoenix dialer records\0"sv, both);
+    const digest256 acceptors = hmac_sha256(secret_, "phoenix acceptor records\0"sv, both);
+    const bool encrypts = records_ == link_protection::encrypted;
+    return side_ == side::dialer ? record_keys{dialers, acceptors, encrypts}
+                                 : record_keys{acceptors, dialers, encrypts};
 }
 
 } // namespace phoenix::replication

@@ -13,7 +13,7 @@
 // is unauthenticated, and can neither read nor change objects. docs/reference/wire.md specifies the bytes.
 //
 // With TLS, the peer's certificate must name the identity in its hello, and the proofs also cover the TLS connection.
-// Without TLS, the hellos say whether the frames after the proofs are authenticated: see keys().
+// Without TLS, the hellos say how the frames after the proofs are protected: see keys().
 //
 // If receive() refuses the peer, send parting() before you close the connection. Not thread-safe.
 #pragma once
@@ -28,7 +28,7 @@
 #include <phoenix/replication/options.hpp>
 
 #include "transport/admission.hpp"
-#include "transport/authenticated_transport.hpp"
+#include "transport/record_transport.hpp"
 
 #include <algorithm>
 #include <array>
@@ -48,7 +48,7 @@ struct handshake_options {
     /// Name of the cluster, not empty. Nodes with a different cluster name are refused.
     std::string cluster;
     /// Secret that all nodes of the cluster share: at least 16 bytes, preferably 32 random ones. May be empty if TLS
-    /// is required.
+    /// is required. A client may have its client_key_of() instead.
     std::string secret;
     /// Additional secrets, used while the cluster rotates its secret. Peers may authenticate with them, and this node
     /// tries them if a peer rejects `secret`. The list has at most `secret_fallbacks_max` entries.
@@ -116,6 +116,9 @@ struct session_peer {
     std::uint64_t session_number = 0;
     /// The number of the relayed session that both sides move to this connection; 0 if a new session begins.
     std::uint64_t moved_session = 0;
+    /// The repair_key_of() the secret or the client key that both sides have proved; nothing if they use none.
+    std::optional<digest256> secret_digest = {};
+    bool has_client_key = false;
 
     [[nodiscard]] bool is_admin_client() const noexcept { return codec::is_admin_client(replica.node); }
 };
@@ -137,7 +140,7 @@ public:
         /// Random, unpredictable and never reused.
         std::array<std::byte, 32> nonce{};
         /// Index of the secret that a dialer authenticates with: 0 for `handshake_options::secret`, `n` for
-        /// `secret_fallbacks[n - 1]`. A peer that rejects one secret may accept another.
+        /// `secret_fallbacks[n - 1]`, and 0 again beyond these. A peer that rejects one secret may accept another.
         std::size_t secret = 0;
         /// Null without TLS. Must outlive the handshake.
         const certified_channel* channel = nullptr;
@@ -186,7 +189,7 @@ public:
         return options_.security.tls == tls_mode::required && at_.channel == nullptr;
     }
 
-    /// Returns the keys that authenticate all frames after the proofs; nothing unless both hellos have announced that.
+    /// Returns the keys that protect all frames after the proofs; nothing if the hellos have agreed on no records.
     /// Precondition: this side's proof has been returned for sending.
     [[nodiscard]] std::optional<record_keys> keys() const;
 
@@ -221,9 +224,8 @@ private:
 
     [[nodiscard]] std::uint64_t hello_features() const noexcept;
     [[nodiscard]] digest256 transcript() const;
-    [[nodiscard]] std::string_view secret_at(std::size_t number) const;
     [[nodiscard]] codec::frame proof_of(side which) const;
-    [[nodiscard]] digest256 mac_of(side which, std::size_t secret) const;
+    [[nodiscard]] digest256 mac_of(side which, std::string_view secret) const;
     /// Returns true if the peer's proof is valid. An acceptor then adopts the secret that the peer used.
     [[nodiscard]] bool accept_mac(const digest256& theirs);
     [[nodiscard]] codec::welcome welcome() const;
@@ -238,11 +240,13 @@ private:
     expected expected_ = expected::hello;
     codec::frame hello_;
     codec::frame their_hello_;
-    /// Index of the secret that this side authenticates with. An acceptor uses the same secret as the dialer.
-    std::size_t secret_ = 0;
+    /// The secret that this side authenticates with. An acceptor uses the same secret as the dialer. It is a copy, since
+    /// the node's secrets may change during a handshake.
+    std::string secret_;
     std::uint64_t their_time_us_ = 0;
     std::uint64_t movable_session_ = 0;
-    bool authenticates_frames_ = false;
+    /// The protection by records: `none` with TLS.
+    link_protection records_ = link_protection::none;
     /// False if one side has no secret. The proofs then use an empty key.
     bool uses_secret_ = true;
     session_peer peer_;

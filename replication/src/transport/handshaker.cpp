@@ -91,12 +91,12 @@ struct handshaker::attempt {
     attempt(frame_stream& connection, handshake::side which, std::size_t secret_index, admission check)
         : frames(connection), side(which), secret(secret_index), admit(std::move(check)) {}
 
-    /// Call before each frame is written: the authentication of frames begins after this side's proof.
+    /// Call before each frame is written: the records begin after this side's proof.
     void prepare(const codec::frame& next) {
         frames.record_sent(next);
         if (std::exchange(follows_proof, next.kind() == codec::frame_kind::proof)) {
             if (const std::optional<record_keys> keys = state->keys()) {
-                frames.authenticate(*keys);
+                frames.begin_records(*keys);
             }
         }
     }

@@ -15,7 +15,7 @@ mesh::mesh(net::loop& owner, handshake_options who, session_options options, mes
       handshaker_(owner, state_.who, state_.options, handler, state_.counters, state_.credentials.get()),
       host_(state_, handshaker_), acceptor_(state_, host_), opener_(state_, host_, acceptor_),
       discovery_(owner, state_.sessions, opener_, state_.options), relay_(state_),
-      router_(state_, host_, opener_, discovery_, relay_, handshaker_.storm()), certificates_(state_, host_) {
+      router_(state_, host_, opener_, discovery_, relay_, handshaker_.storm()), credentials_(state_, host_) {
     handshaker_.set_relay(relay_);
     announce_feature(codec::feature::throttling | codec::feature::routing);
 }
@@ -54,8 +54,8 @@ net::task<> mesh::serve(net::scope& children, mesh* self) {
     self->acceptor_.run_in(children);
     children.spawn(self->discovery_.run());
     children.spawn(self->router_.run());
-    if (self->state_.credentials) {
-        children.spawn(self->certificates_.run());
+    if (self->credentials_.is_needed()) {
+        children.spawn(self->credentials_.run());
     }
     co_await children.join();
 }

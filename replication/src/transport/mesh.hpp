@@ -14,7 +14,7 @@
 //   session_acceptor       accepts connections
 //   handshaker             runs the handshake on dialled and accepted connections
 //   session_host           runs the sessions, and reports them to the mesh_handler
-//   certificate_watch      applies new TLS credentials, also to the sessions that are running
+//   credential_watch       applies new certificates and secrets, also to the sessions that are running
 //
 // session_table.hpp describes which of several connections to a node is kept. Use only on the loop's thread.
 #pragma once
@@ -25,7 +25,7 @@
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
 
-#include "transport/certificate_watch.hpp"
+#include "transport/credential_watch.hpp"
 #include "transport/discovery.hpp"
 #include "transport/handshaker.hpp"
 #include "transport/mesh_handler.hpp"
@@ -162,7 +162,7 @@ public:
     void set_recorder(frame_recorder& recorder) noexcept { state_.recorder = &recorder; }
 
     /// See node_admin::replace_credentials().
-    void replace_credentials(const net::tls_credentials& credentials) { certificates_.replace(credentials); }
+    void replace_credentials(const net::tls_credentials& credentials) { credentials_.replace(credentials); }
 
     /// Begins another incarnation of this node. All sessions end and are opened again.
     void set_self(const crdt::replica_id& self);
@@ -180,7 +180,7 @@ private:
     discovery discovery_;
     relay relay_;
     router router_;
-    certificate_watch certificates_;
+    credential_watch credentials_;
     std::set<std::string> own_names_;
 };
 

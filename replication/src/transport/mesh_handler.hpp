@@ -25,6 +25,9 @@ public:
     /// connections are not reported, since any stranger can cause such a refusal.
     virtual void mismatched(const greeting& /*met*/, const std::string& /*address*/) {}
 
+    /// Called when the watched file has replaced the secrets. `preferred` is the first of them.
+    virtual void secret_changed(const std::string& /*preferred*/) {}
+
     /// Called when the result of mesh::targets() changes. If the only reason is that a session has begun or ended,
     /// session_up() or session_down() is called instead.
     virtual void targets_changed() noexcept {}

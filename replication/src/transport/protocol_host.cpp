@@ -38,7 +38,8 @@ constexpr net::nanoseconds retry_pause = std::chrono::seconds(1);
             [&with] { return with.queued_control_bytes(); },
             [&with] { return with.round_trip(); },
             [&with](codec::frame_kind kind) { return with.queued_bulk_bytes(kind); },
-            peer.formats};
+            peer.formats,
+            peer.has_client_key};
 }
 
 } // namespace

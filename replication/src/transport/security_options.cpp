@@ -12,6 +12,8 @@ std::string_view to_string(link_protection protection) noexcept {
     switch (protection) {
     case link_protection::authenticated:
         return "authenticated";
+    case link_protection::encrypted:
+        return "encrypted";
     case link_protection::tls:
         return "tls";
     case link_protection::none:

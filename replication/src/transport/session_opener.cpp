@@ -36,7 +36,7 @@ net::task<dial_result> session_opener::connect(net::endpoint where, net::nanosec
     for (std::size_t secret = 0;; ++secret) {
         const dial_result result = co_await connect_with(where, deadline, expected, secret);
         // While the cluster rotates its secret, the peer may have a different one, so all fallbacks are tried in turn.
-        if (result.refusal != close_reason::wrong_proof || secret == state_.who.secret_fallbacks.size()) {
+        if (result.refusal != close_reason::wrong_proof || secret >= state_.who.secret_fallbacks.size()) {
             co_return result;
         }
     }

@@ -1,6 +1,8 @@
 // Tests the parser of secret files, which must tolerate different line endings, extra spaces and empty lines.
 #include <phoenix/replication/detail/secret_file.hpp>
 
+#include "transport/secrets.hpp"
+
 #include <boost/test/unit_test.hpp>
 
 #include <stdexcept>

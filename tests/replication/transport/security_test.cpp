@@ -1,4 +1,4 @@
-// The protection of links: authenticated frames, and TLS with certificates that are bound to node ids.
+// The protection of links: records, and TLS with certificates that are bound to node ids.
 #include <phoenix/net/byte_stream.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/deadline.hpp>
@@ -15,10 +15,10 @@
 #include "../../support/test_cluster.hpp"
 #include "../node/sim_client.hpp"
 #include "../shared_types.hpp"
-#include "memory_transport.hpp"
 #include "simulated.hpp"
-#include "transport/authenticated_transport.hpp"
 #include "transport/handshake.hpp"
+#include "transport/mac.hpp"
+#include "transport/record_transport.hpp"
 #include "transport/tls_transport.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -27,11 +27,8 @@
 #include <chrono>
 #include <list>
 #include <optional>
-#include <random>
 #include <string>
 #include <vector>
-
-#include <openssl/evp.h>
 
 namespace phoenix::replication::testing {
 
@@ -40,6 +37,7 @@ BOOST_AUTO_TEST_SUITE(security_test)
 namespace {
 
 using namespace std::chrono_literals;
+using namespace std::string_view_literals;
 using net::testing::certificate_order;
 using net::testing::test_authority;
 using byte_string = std::vector<std::byte>;
@@ -54,72 +52,6 @@ using byte_string = std::vector<std::byte>;
         all.insert(all.end(), each.begin(), each.end());
     }
     return all;
-}
-
-// --- Records.
-
-constexpr record_keys near_keys{{std::byte{1}}, {std::byte{2}}};
-constexpr record_keys far_keys{near_keys.receiving, near_keys.sending};
-
-[[nodiscard]] std::vector<byte_string> records_of(const record_keys& keys,
-                                                  std::initializer_list<std::string_view> texts) {
-    auto [near, far] = memory_transport::connect(1024);
-    authenticated_transport sender(std::move(near), keys, {});
-    std::vector<byte_string> records;
-    for (const std::string_view each : texts) {
-        BOOST_TEST_REQUIRE(sender.try_write(std::as_bytes(std::span(each))));
-        records.push_back(joined({far->try_read().value()}));
-    }
-    return records;
-}
-
-/// Returns the text that a receiver delivers, followed by "!" after an error. The bytes arrive `step` at a time.
-[[nodiscard]] std::string delivered(std::span<const std::byte> bytes, std::size_t step = 1000) {
-    auto [near, far] = memory_transport::connect(1024);
-    authenticated_transport receiver(std::move(far), far_keys, {});
-    std::string text;
-    try {
-        for (;;) {
-            if (const auto data = receiver.try_read()) {
-                if (data->empty()) {
-                    return text;
-                }
-                text.append(reinterpret_cast<const char*>(data->data()), data->size());
-            } else if (bytes.empty()) {
-                near.reset();
-            } else {
-                const std::size_t size = std::min(step, bytes.size());
-                BOOST_TEST_REQUIRE(near->try_write(bytes.first(size)));
-                bytes = bytes.subspan(size);
-            }
-        }
-    } catch (const std::system_error&) {
-        return text + "!";
-    }
-}
-
-net::task<> write_large_data(net::loop& here) {
-    auto [near, far] = memory_transport::connect(std::size_t{1} << 30);
-    authenticated_transport sender(std::move(near), near_keys, {});
-    authenticated_transport receiver(std::move(far), far_keys, {});
-    byte_string data(3'000'000);
-    here.random_bytes(data);
-    const std::uint64_t turns = here.statistics().turns;
-    co_await sender.write(data);
-    BOOST_TEST(here.statistics().turns >= turns + 2, "other tasks run after each MiB");
-    byte_string found;
-    while (const auto part = receiver.try_read()) {
-        found.insert(found.end(), part->begin(), part->end());
-    }
-    BOOST_TEST((found == data));
-
-    // The peer would take anything that follows a part of a frame for the rest of that frame.
-    net::scope writing(here);
-    writing.spawn(sender.write(data));
-    co_await net::yield();
-    writing.cancel();
-    co_await writing.drain();
-    BOOST_TEST(!sender.try_write(std::span(data).first(8)));
 }
 
 // --- Handshakes.
@@ -332,25 +264,6 @@ net::task<std::span<const std::byte>> read_from(transport& source) {
     }
 }
 
-/// The tag that OpenSSL's usual interface computes.
-[[nodiscard]] gmac::tag tag_by_evp(const digest256& key, std::uint64_t number, const byte_string& message) {
-    const std::unique_ptr<EVP_CIPHER_CTX, void (*)(EVP_CIPHER_CTX*)> cipher(EVP_CIPHER_CTX_new(),
-                                                                            EVP_CIPHER_CTX_free);
-    std::array<unsigned char, 12> nonce{};
-    for (std::size_t at = 0; at < sizeof number; ++at) {
-        nonce[at] = static_cast<unsigned char>(number >> (8 * at));
-    }
-    gmac::tag made{};
-    int size = 0;
-    EVP_EncryptInit_ex(cipher.get(), EVP_aes_256_gcm(), nullptr,
-                       reinterpret_cast<const unsigned char*>(key.data()), nonce.data());
-    EVP_EncryptUpdate(cipher.get(), nullptr, &size, reinterpret_cast<const unsigned char*>(message.data()),
-                      static_cast<int>(message.size()));
-    EVP_EncryptFinal_ex(cipher.get(), reinterpret_cast<unsigned char*>(made.data()), &size);
-    EVP_CIPHER_CTX_ctrl(cipher.get(), EVP_CTRL_AEAD_GET_TAG, sizeof made, made.data());
-    return made;
-}
-
 /// Reads until the connection fails, for at most a second. Returns no error after a clean end.
 net::task<std::error_code> error_after_input(transport& from) {
     try {
@@ -406,30 +319,6 @@ net::task<> visit_first_node(net::loop& here, net::tls_credentials credentials,
 
 } // namespace
 
-BOOST_AUTO_TEST_CASE(tags_are_those_of_aes_gcm) {
-    std::mt19937_64 random(1);
-    const auto any_byte = [&] {
-        return static_cast<std::byte>(random());
-    };
-    digest256 key{};
-    std::ranges::generate(key, any_byte);
-    gmac signer(key);
-    for (std::size_t size = 1; size < authenticated_transport::data_bytes_max; size += 1 + size / 64) {
-        byte_string message(size);
-        std::ranges::generate(message, any_byte);
-        const std::uint64_t number = random() >> size % 64;
-        BOOST_TEST_REQUIRE((signer.sign(number, message) == tag_by_evp(key, number, message)),
-                           size << " bytes");
-    }
-    // A link numbers its records consecutively, and the signer prepares for that. Numbers may also repeat or wrap.
-    const byte_string message(20, std::byte{1});
-    for (std::uint64_t number = UINT64_MAX - 40; number != 100; ++number) {
-        for (int times = number % 37 == 0 ? 2 : 1; times > 0; --times) {
-            BOOST_TEST_REQUIRE((signer.sign(number, message) == tag_by_evp(key, number, message)), number);
-        }
-    }
-}
-
 BOOST_AUTO_TEST_CASE(the_small_frames_of_one_turn_share_a_record) {
     test_cluster lab;
     test_node& one = lab.add(test_cluster::options(1));
@@ -445,30 +334,7 @@ BOOST_AUTO_TEST_CASE(the_small_frames_of_one_turn_share_a_record) {
         static_cast<void>(one->mark());
     }
     lab.world.run_for(10us);
-    BOOST_TEST(overhead() - before == authenticated_transport::overhead_bytes);
-}
-
-BOOST_AUTO_TEST_CASE(records_deliver_their_data_however_they_are_split) {
-    const auto records = records_of(near_keys, {"green", " ", "tea"});
-    const byte_string all = joined({records[0], records[1], records[2]});
-    for (std::size_t step = 1; step <= all.size(); ++step) {
-        BOOST_TEST(delivered(all, step) == "green tea");
-    }
-    run_simulated(&write_large_data);
-}
-
-BOOST_AUTO_TEST_CASE(no_byte_of_an_altered_record_is_delivered) {
-    const auto records = records_of(near_keys, {"green", " ", "tea"});
-    for (std::size_t bit = 0; bit < 8 * records[1].size(); ++bit) {
-        byte_string flipped = records[1];
-        flipped[bit / 8] ^= std::byte{1} << (bit % 8);
-        BOOST_TEST(delivered(joined({records[0], flipped, records[2]}), 1 + bit % 2 * 999) == "green!");
-    }
-    BOOST_TEST(delivered(joined({records[0], records[2]})) == "green!");
-    BOOST_TEST(delivered(joined({records[0], records[0]})) == "green!");
-    BOOST_TEST(delivered(joined({records[1], records[0]})) == "!");
-    BOOST_TEST(delivered(joined({records[0], std::span(records[1]).first(20)})) == "green!");
-    BOOST_TEST(delivered(records_of(far_keys, {"a record of the other direction"})[0]) == "!");
+    BOOST_TEST(overhead() - before == record_transport::overhead_bytes);
 }
 
 BOOST_AUTO_TEST_CASE(each_direction_has_its_own_key_which_depends_on_the_secret_that_was_used) {
@@ -485,9 +351,19 @@ BOOST_AUTO_TEST_CASE(each_direction_has_its_own_key_which_depends_on_the_secret_
     BOOST_TEST((keys.sending != dialer.state->keys()->sending));
 }
 
-BOOST_AUTO_TEST_CASE(a_relay_cannot_strip_the_authentication_of_frames) {
+BOOST_AUTO_TEST_CASE(a_relay_cannot_strip_the_protection_of_frames) {
     shaking_side dialer(1);
     shaking_side acceptor(2);
+    BOOST_TEST((finish(dialer, without_features(acceptor.start().hello()), acceptor,
+                       without_features(dialer.start().hello())) == close_reason::unprotected));
+    // Nor can it waive encryption in the name of a side.
+    acceptor.options.security.encryption = link_encryption::off;
+    const codec::frame waiving = acceptor.start().hello();
+    auto changed = codec::decode<codec::hello>(dialer.start().hello().payload(), {});
+    changed.features |= codec::hello_feature::waives_encryption;
+    BOOST_TEST((finish(dialer, waiving, acceptor, codec::encode(changed)) == close_reason::wrong_proof));
+
+    dialer.options.security.encryption = acceptor.options.security.encryption = link_encryption::preferred;
     const codec::frame dialers = dialer.start().hello();
     const codec::frame acceptors = acceptor.start().hello();
     BOOST_TEST((finish(dialer, without_features(acceptors), acceptor, without_features(dialers)) ==
@@ -505,14 +381,13 @@ BOOST_AUTO_TEST_CASE(a_relay_cannot_strip_the_authentication_of_frames) {
                 close_reason::wrong_proof));
 }
 
-BOOST_AUTO_TEST_CASE(frames_are_authenticated_if_both_nodes_support_it) {
-    using enum frame_authentication;
-    const auto protection_between = [](frame_authentication acceptors, frame_authentication dialers) {
+BOOST_AUTO_TEST_CASE(a_link_is_encrypted_unless_both_nodes_waive_that) {
+    const auto protection_between = [](const security_options& acceptors, const security_options& dialers) {
         tls_lab here;
         test_node& one = here.add(here.certified(1, tls_mode::off));
         test_node& two = here.add(here.certified(2, tls_mode::off));
-        one.options.security.frames = acceptors;
-        two.options.security.frames = dialers;
+        one.options.security = acceptors;
+        two.options.security = dialers;
         here.world.run_for(1s);
         if (one.links() == 0) {
             check_refusal(one, "requires authenticated frames");
@@ -520,12 +395,70 @@ BOOST_AUTO_TEST_CASE(frames_are_authenticated_if_both_nodes_support_it) {
         }
         return protection_at(one);
     };
-    BOOST_TEST(protection_between(security_options().frames, security_options().frames) == "authenticated");
-    BOOST_TEST(protection_between(required, preferred) == "authenticated");
-    BOOST_TEST(protection_between(preferred, off) == "none");
-    BOOST_TEST(protection_between(off, preferred) == "none");
-    BOOST_TEST(protection_between(required, off) == "no link");
-    BOOST_TEST(protection_between(off, required) == "no link");
+    const security_options lenient{.encryption = link_encryption::preferred};
+    const security_options clear{.encryption = link_encryption::off};
+    const security_options signing{.frames = frame_authentication::required,
+                                   .encryption = link_encryption::off};
+    const security_options bare{.frames = frame_authentication::off};
+    for (const security_options& other : {security_options(), lenient, clear, signing, bare}) {
+        BOOST_TEST(protection_between({}, other) == "encrypted");
+        BOOST_TEST(protection_between(other, lenient) == "encrypted");
+    }
+    BOOST_TEST(protection_between(clear, clear) == "authenticated");
+    BOOST_TEST(protection_between(signing, clear) == "authenticated");
+    BOOST_TEST(protection_between(clear, bare) == "none");
+    BOOST_TEST(protection_between(bare, bare) == "none");
+    BOOST_TEST(protection_between(signing, bare) == "no link");
+    BOOST_TEST(protection_between(bare, signing) == "no link");
+}
+
+BOOST_AUTO_TEST_CASE(a_client_that_cannot_encrypt_is_accepted_only_on_request) {
+    const codec::frame hello =
+        codec::encode(codec::hello{.cluster = "lab",
+                                   .node = codec::client_node,
+                                   .incarnation = 1,
+                                   .features = codec::hello_feature::frame_authentication});
+    shaking_side member(2);
+    member.start();
+    BOOST_TEST((member.take({hello}) == close_reason::unprotected));
+
+    member.options.security.encryption = link_encryption::preferred;
+    const digest256 transcript =
+        sha256({sha256({hello.payload()}), sha256({member.start().hello().payload()})});
+    const codec::proof proof{hmac_sha256(member.options.secret, "phoenix dialer\0"sv, transcript)};
+    BOOST_TEST_REQUIRE(!member.take({hello, codec::encode(proof)}));
+    BOOST_TEST(!member.state->keys().value().encrypts);
+}
+
+BOOST_AUTO_TEST_CASE(a_client_key_admits_only_clients) {
+    shaking_side member(2);
+    member.options.secret_fallbacks = {std::exchange(member.options.secret, "the secret of next year")};
+    const auto refusal_of = [&member](std::uint64_t node, const std::string& secret) {
+        const codec::frame hello = codec::encode(codec::hello{
+            .cluster = "lab", .node = node, .incarnation = 1, .features = codec::hello_feature::encryption});
+        const digest256 transcript =
+            sha256({sha256({hello.payload()}), sha256({member.start().hello().payload()})});
+        return member.take(
+            {hello, codec::encode(codec::proof{hmac_sha256(secret, "phoenix dialer\0"sv, transcript)})});
+    };
+    for (const std::string& secret : {member.options.secret, member.options.secret_fallbacks[0]}) {
+        BOOST_TEST(!refusal_of(codec::client_node, secret));
+        BOOST_TEST(!member.state->peer().has_client_key);
+        BOOST_TEST(!refusal_of(codec::client_node, client_key_of(secret)));
+        BOOST_TEST(member.state->peer().has_client_key);
+        for (const std::uint64_t node :
+             {std::uint64_t{1}, codec::admin_node, codec::applicant_node, codec::applicant_node + 1}) {
+            BOOST_TEST(!refusal_of(node, secret));
+            BOOST_TEST((refusal_of(node, client_key_of(secret)) == close_reason::wrong_proof), node);
+        }
+    }
+    BOOST_TEST((refusal_of(codec::client_node, client_key_of("the secret of another cluster")) ==
+                close_reason::wrong_proof));
+
+    member.options.secret = client_key_of(member.options.secret);
+    BOOST_CHECK_EXCEPTION(member.options.validate(), std::system_error, [](const auto& e) {
+        return contains(e.what(), "a client key admits only clients");
+    });
 }
 
 BOOST_AUTO_TEST_CASE(a_relay_with_the_certificates_of_both_nodes_cannot_pass_on_a_proof_of_the_secret) {
@@ -772,11 +705,10 @@ BOOST_AUTO_TEST_CASE(a_certificate_proves_only_its_own_cluster_and_node_id) {
 
 BOOST_AUTO_TEST_CASE(nodes_link_if_their_modes_are_neighbours_and_never_fall_back) {
     // The rows are the modes of the dialer, and the columns those of the acceptor.
-    constexpr std::string_view expected[4][4] = {
-        {"authenticated", "authenticated", "authenticated", "no link"},
-        {"authenticated", "authenticated", "authenticated", "no link"},
-        {"no link", "tls", "tls", "tls"},
-        {"no link", "tls", "tls", "tls"}};
+    constexpr std::string_view expected[4][4] = {{"encrypted", "encrypted", "encrypted", "no link"},
+                                                 {"encrypted", "encrypted", "encrypted", "no link"},
+                                                 {"no link", "tls", "tls", "tls"},
+                                                 {"no link", "tls", "tls", "tls"}};
     for (std::size_t each = 0; each < 16; ++each) {
         tls_lab here;
         test_node& one = here.add(here.certified(1, static_cast<tls_mode>(each % 4)));

@@ -167,10 +167,10 @@ def link_settings_are_stated_or_refused(shell):
     shell.run(f"'{CERTS}' certs server=phoenix://phoenix-bench/node/1 client=phoenix://phoenix-bench/node/2")
     server = shell.serve(options=files("server"))
     delta = f"$BENCH {server} delta {BRIEF}"
-    expect("TLS off, frame authentication on, compression auto.", shell.run(delta))
+    expect("TLS off, encryption on, compression auto.", shell.run(delta))
     expect("TLS on, compression auto.", shell.run(f"{delta} {files('client')}"))
     output = shell.run(f"{delta} --frame-authentication off --compression zlib --json")
-    for setting in ('"tls":false', '"frame_authentication":false', '"compression":"zlib"', "authentication off, compression zlib"):
+    for setting in ('"tls":false', '"frame_authentication":false', '"compression":"zlib"', "encryption off, compression zlib"):
         expect(setting, output)
     expect("phoenix://phoenix-bench/node/2", shell.run(f"{delta} {files('server')}", status=1))
     expect("start it with --node-certificate", shell.run(f"$BENCH {shell.serve()} delta {files('client')}", status=1))

@@ -147,7 +147,7 @@ def judge(given, folder):
         return page
 
     documents = samples.documents()
-    documents["delta"]["settings"] = "TLS off, frame authentication on, compression auto. Values are random."
+    documents["delta"]["settings"] = "TLS off, encryption on, compression auto. Values are random."
     with Chromium(given.chromium) as browser:
         for name, document in documents.items():
             browser.show(show(name, document))

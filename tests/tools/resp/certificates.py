@@ -202,7 +202,7 @@ def judge_certificates(given, random):
         clients = [*writers, rolling.Reader(peers, random.getrandbits(64), KEYS)]
         for client in clients:
             client.start()
-        roll(peers, "authenticated", "allowed", *secret)
+        roll(peers, "encrypted", "allowed", *secret)
         roll(peers, "tls", "preferred", *secret, "--node-secret-optional")
         roll(peers, "tls", "required")
         for number in range(1, given.rounds + 1):
@@ -211,9 +211,9 @@ def judge_certificates(given, random):
         check_tools(cluster, peers, authority)
         if not given.short:
             roll(peers, "tls", "preferred", *secret, "--node-secret-optional")
-            roll(peers, "authenticated", "allowed", *secret)
-            roll(peers, "authenticated", "off", *secret)
-            roll(peers, "authenticated", "allowed", *secret)
+            roll(peers, "encrypted", "allowed", *secret)
+            roll(peers, "encrypted", "off", *secret)
+            roll(peers, "encrypted", "allowed", *secret)
             roll(peers, "tls", "preferred", *secret)
         for client in clients:
             client.end()

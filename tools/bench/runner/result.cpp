@@ -116,7 +116,7 @@ std::string describe_traffic(const plan& wanted, const workload& about) {
     const link_settings& links = wanted.links;
     std::string text = links.uses_tls ? "TLS on" : "TLS off";
     if (!links.uses_tls) {
-        text.append(", frame authentication ").append(links.authenticates_frames ? "on" : "off");
+        text.append(", encryption ").append(links.authenticates_frames ? "on" : "off");
     }
     text.append(", compression ").append(links.compression);
     text += wanted.has_json_values ? ". Values are compressible JSON, and count as payload after compression."

@@ -150,7 +150,7 @@ private:
     std::shared_ptr<const std::uint64_t[]> words_;
 };
 
-/// A view of a frame whose header, checksum and padding are valid.
+/// A view of a frame that has arrived intact, with a valid header and padding.
 class received_frame {
 public:
     /// Refers to an existing frame. Valid until the last copy of that frame is destroyed.

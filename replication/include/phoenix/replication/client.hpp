@@ -1,6 +1,6 @@
 // A client: a process that keeps a live copy of a cluster's objects and can change them, but is not a member.
 //
-//   replication::client client(loop, {.cluster = "tea", .secret = secret, .members = {"peers.internal:7001"}});
+//   replication::client client(loop, {.cluster = "tea", .secret = client_key, .members = {"peers.internal:7001"}});
 //   children.spawn(client.run());
 //   co_await client.caught_up();
 //   const auto hits = client.open<counter>("hits");
@@ -68,7 +68,7 @@ struct client_options {
     /// The `keyspace` with the fields of agents. Their keys have the form "worker.region/7".
     static constexpr const char* agent_fields = codec::client_subscribe::agent_fields;
 
-    /// Name and secret of the cluster. The secret may be empty if `security` requires TLS.
+    /// Name of the cluster, and its client_key_of() or its secret. The secret may be empty if `security` requires TLS.
     std::string cluster = {};
     std::string secret = {};
     /// At least one address, as in node_options::peers. The client tries them in turn, from a random one on.

@@ -76,7 +76,7 @@ struct link_options {
     net::nanoseconds handshake_deadline = std::chrono::seconds(5);
 };
 
-// --- Security: TLS, or else the authentication of frames. docs/operating/security.md is the guide.
+// --- Security: TLS, or else encryption with keys from the secret. docs/operating/security.md is the guide.
 //
 //   const net::tls_files files{{{"node1.crt", "node1.key"}}, "authority.crt"};
 //   options.security.tls = tls_mode::required;
@@ -97,9 +97,16 @@ enum class tls_mode : std::uint8_t {
     required,  ///< dials and accepts with TLS
 };
 
-/// Applies to links without TLS. It costs 24 bytes for each frame, and for each further 16 KiB of a large one.
+/// Applies to links without TLS. Such a link is encrypted unless both of its ends waive that.
+enum class link_encryption : std::uint8_t {
+    off,       ///< waives encryption: anyone between two such ends can read their data
+    preferred, ///< also accepts peers that cannot encrypt, such as clients that were written for an earlier release
+    required, ///< such peers are refused
+};
+
+/// Applies to links that are not encrypted.
 enum class frame_authentication : std::uint8_t {
-    off,       ///< anyone between two nodes can change their data
+    off,       ///< waives encryption, too: anyone between two such ends can read and change their data
     preferred, ///< used unless the peer has turned it off
     required,  ///< such peers are refused
 };
@@ -117,11 +124,20 @@ struct security_options {
     /// A node that has a secret normally demands it of all peers, even with TLS. If this is true, the node also accepts
     /// a certified peer that has no secret. This lets a cluster give up its secret, or adopt one, node by node.
     bool is_secret_optional = false;
+    link_encryption encryption = link_encryption::required;
+    /// A node reads this file each second, if one is named. It has one secret on each line: node_options::secret, and then
+    /// the fallbacks. A change takes effect, and closes the links whose secret is gone. After an error, which is logged,
+    /// the present secrets stay.
+    std::string watched_secret_file = {};
 
     /// Throws errc::invalid_options with the name of the invalid field, as a part of the struct `owner`. Does not parse
     /// the credentials.
     void validate(const char* owner = "node_options") const;
 };
+
+/// Returns a key that a client can use in place of `secret`. Its holder can be neither a member nor an admin client, and
+/// cannot find the secret.
+[[nodiscard]] std::string client_key_of(std::string_view secret);
 
 /// Returns the URI that the certificate of a node needs: "phoenix://CLUSTER/node/ID". It ends in "/guest" for all
 /// guests, in "/admin" for codec::admin_node, and in "/client" for codec::client_node. All bytes of the cluster's name

@@ -119,6 +119,8 @@ struct link_peer {
     std::function<std::size_t(codec::frame_kind)> bulk_backlog = {};
     /// The formats of a client. Empty for other peers, which send theirs in `members` frames.
     std::vector<codec::data_format> formats = {};
+    /// True for a client that has a client key in place of the secret.
+    bool has_client_key = false;
 
     [[nodiscard]] bool is_admin_client() const noexcept { return codec::is_admin_client(replica.node); }
 

@@ -436,7 +436,7 @@ struct mesh_counters {
 
 // --- The node: its links, its peers and its buffers.
 
-enum class link_protection : std::uint8_t { none, authenticated, tls };
+enum class link_protection : std::uint8_t { none, authenticated, tls, encrypted };
 
 /// Returns the enumerator's name.
 [[nodiscard]] std::string_view to_string(link_protection protection) noexcept;

@@ -16,6 +16,7 @@
 #include "services/client/write_method.hpp"
 #include "shard/repair/repair_methods.hpp"
 #include "transport/backoff.hpp"
+#include "transport/secrets.hpp"
 #include "transport/socket_transport.hpp"
 
 #include <fmt/format.h>

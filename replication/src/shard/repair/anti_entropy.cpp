@@ -17,6 +17,7 @@
 #include <exception>
 #include <iterator>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <string>
 #include <utility>
@@ -56,20 +57,14 @@ constexpr std::uint32_t answer_bytes = 128UL * 1024;
     return bounds;
 }
 
-/// Keeps `owner` alive until the task has ended.
-[[nodiscard]] net::task<> run_with_owner([[maybe_unused]] std::shared_ptr<const void> owner,
-                                         net::task<> work) {
-    co_await std::move(work);
-}
-
 } // namespace
 
 anti_entropy::anti_entropy(net::loop& owner, object_store& objects, ack_exchange& others,
                            const change_history& history, rpc_service& calls, const repair_options& options,
-                           const codec::limits& frames, std::span<const std::byte> key,
+                           const codec::limits& frames, std::shared_ptr<const repair_keys> keys,
                            std::size_t admin_bytes_max)
-    : objects_(objects), others_(others), options_(options), frames_(frames), key_(key.begin(), key.end()),
-      full_index_(std::make_shared<shared_index>(owner, objects, key, options.method)),
+    : objects_(objects), others_(others), options_(options), frames_(frames), keys_(std::move(keys)),
+      key_(keys_->members), full_index_(std::make_shared<shared_index>(owner, objects, key_, options.method)),
       context_(owner, objects, others.others(), history, calls, limits_of_answers(frames),
                [this] { wake_now(); }),
       admin_states_(admin_bytes_max), serving_merkle_(serve<codec::merkle_request>(merkle_method)),
@@ -96,7 +91,8 @@ net::task<> anti_entropy::run_rounds() {
             co_await hashing_.yield();
         }
         if (regular_due_ != net::no_deadline) {
-            const std::chrono::milliseconds rest((index_.work() - round_work_) * 1000 / bytes_per_second);
+            const std::chrono::milliseconds rest((full_index().work() - round_work_) * 1000 /
+                                                 bytes_per_second);
             regular_due_ = std::max(regular_due_, next_interval(net::later(hashing_.now(), rest)));
         }
         // The vote on damaged copies needs results from all links, so it uses the previous round's results.
@@ -109,7 +105,7 @@ net::task<> anti_entropy::run_rounds() {
 }
 
 void anti_entropy::send_roots() {
-    const state_index::totals all = index_.summary();
+    const state_index::totals all = full_index().summary();
     digest_ = {round_, all.scope, all.objects, all.root};
     digest_->is_thorough = plan_.is_thorough;
     digest_->is_pairwise = plan_.partner.has_value();
@@ -167,7 +163,7 @@ void anti_entropy::offer_busy(std::vector<peer_repair*> ring) {
 // --- Links and their tasks.
 
 anti_entropy::linked_peer::linked_peer(anti_entropy& owner, link_id id, const link_peer& peer)
-    : link(owner.context_, id, peer, owner.index_for(peer)),
+    : described(peer), link(owner.context_, id, peer, owner.index_for(peer)),
       member(peer.is_admin_client() || are_both_guests(owner.objects_.self().node, peer.replica.node)
                  ? nullptr
                  : std::make_unique<peer_repair>(link)),
@@ -190,9 +186,14 @@ net::task<> anti_entropy::host_tasks(net::scope& children, anti_entropy* self) {
     co_await net::sleep_until(net::no_deadline);
 }
 
+net::task<> anti_entropy::run_for(std::shared_ptr<linked_peer> peer, net::task<> work) {
+    const scope_exit at_end([&peer] { --peer->tasks; });
+    co_await peer->link.supervise(std::move(work));
+}
+
 void anti_entropy::spawn(std::shared_ptr<linked_peer> peer, net::task<> work) {
-    net::task<> supervised = peer->link.supervise(std::move(work));
-    net::task<> owning = run_with_owner(std::move(peer), std::move(supervised));
+    ++peer->tasks;
+    net::task<> owning = run_for(std::move(peer), std::move(work));
     if (tasks_ != nullptr) {
         tasks_->spawn(std::move(owning));
     } else {
@@ -217,6 +218,7 @@ std::span<const codec::frame_kind> anti_entropy::kinds() const noexcept {
 }
 
 void anti_entropy::link_up(net::monotonic_time now, link_id link, const link_peer& peer) {
+    follow_key(now);
     const auto added = std::make_shared<linked_peer>(*this, link, peer);
     links_.emplace(link, added);
     if (added->member == nullptr) {
@@ -242,16 +244,41 @@ std::shared_ptr<shared_index> anti_entropy::index_for(const link_peer& peer) {
             types.push_back(type->id());
         }
     }
+    const digest256& key = peer.has_client_key ? keys_->clients : key_;
     std::erase_if(partial_indexes_, [](const auto& each) { return each.second.expired(); });
-    if (const auto found = partial_indexes_.find(types); found != partial_indexes_.end()) {
+    if (const auto found = partial_indexes_.find({key, types}); found != partial_indexes_.end()) {
         return found->second.lock();
     }
-    if (types.size() == objects_.types().all().size() || partial_indexes_.size() >= partial_indexes_max) {
+    if ((key == key_ && types.size() == objects_.types().all().size()) ||
+        partial_indexes_.size() >= partial_indexes_max) {
         return full_index_;
     }
-    auto index = std::make_shared<shared_index>(context_.loop, objects_, key_, options_.method, types);
-    partial_indexes_.emplace(std::move(types), index);
+    auto index = std::make_shared<shared_index>(context_.loop, objects_, key, options_.method, types);
+    partial_indexes_.emplace(std::pair(key, std::move(types)), index);
     return index;
+}
+
+void anti_entropy::follow_key(net::monotonic_time now) {
+    if (key_ == keys_->members) [[likely]] {
+        return;
+    }
+    // A call that is left open would block the next one on its link.
+    if (is_busy() || std::ranges::any_of(
+                         members_, [this](const auto& each) { return links_.at(each.first)->tasks > 1; })) {
+        return;
+    }
+    key_ = keys_->members;
+    full_index_ = std::make_shared<shared_index>(context_.loop, objects_, key_, options_.method);
+    digest_.reset();
+    context_.is_hashed = false;
+    round_work_ = 0;
+    // Clients keep their indexes, since their keys have not changed.
+    for (const link_id id : std::views::keys(members_) | std::ranges::to<std::vector>()) {
+        const link_peer peer = links_.at(id)->described;
+        link_down(now, id);
+        link_up(now, id, peer);
+    }
+    schedule_round(now, {});
 }
 
 void anti_entropy::link_down(net::monotonic_time now, link_id link) noexcept {
@@ -264,6 +291,7 @@ void anti_entropy::link_down(net::monotonic_time now, link_id link) noexcept {
 }
 
 void anti_entropy::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
+    follow_key(now);
     const auto found = links_.find(link);
     if (found == links_.end()) {
         return;
@@ -293,6 +321,7 @@ void anti_entropy::tick(net::monotonic_time now, protocol_output& out) {
     if (now < next_tick_ && (!is_asleep_ || revision() == round_revision_)) {
         return;
     }
+    follow_key(now);
     report_corrupt_objects(now);
     follow_up(now);
     next_tick_ = net::no_deadline;
@@ -351,7 +380,7 @@ std::uint64_t anti_entropy::revision() const noexcept {
 
 bool anti_entropy::is_idle() const noexcept {
     return digest_ && !is_hashing_ && extra_due_ == net::no_deadline && revision() == round_revision_ &&
-           !index_.has_deferred() &&
+           !full_index().has_deferred() &&
            std::ranges::all_of(members_, [this](const auto& each) { return each.second->matches(*digest_); });
 }
 
@@ -407,8 +436,8 @@ void anti_entropy::begin_round(std::uint64_t round, const round_plan& plan) {
         round_ = round;
         round_changes_ = objects_.changes();
         round_revision_ = revision();
-        round_work_ = index_.work();
-        index_.begin_round(plan_.is_thorough);
+        round_work_ = full_index().work();
+        full_index().begin_round(plan_.is_thorough);
         is_hashing_ = true;
         context_.is_hashed = false;
         changed_.notify();
@@ -442,7 +471,9 @@ net::task<> anti_entropy::scrub() {
         return digest_ && digest_->objects > 0;
     };
     for (std::size_t index = 0;;) {
-        co_await scrubbing_.until(has_objects);
+        while (!has_objects()) {
+            co_await scrubbing_.until(has_objects);
+        }
         const net::nanoseconds rest = options_.scrub_interval / static_cast<std::int64_t>(digest_->objects);
         index = objects_.table().find_present(index);
         if (index == no_index) {
@@ -468,7 +499,7 @@ bool anti_entropy::check_memory(std::size_t& next) {
         if (!has_time || !prepare_check(next)) {
             return false;
         }
-        const std::size_t bytes = bytes_an_object + index_.bytes(next);
+        const std::size_t bytes = bytes_an_object + full_index().bytes(next);
         static_cast<void>(is_corrupt(next));
         has_time = !slice.spend(state_index::steps_for_hashing(bytes));
     }
@@ -476,11 +507,11 @@ bool anti_entropy::check_memory(std::size_t& next) {
 }
 
 bool anti_entropy::is_corrupt(std::size_t index) {
-    if (!index_.is_known(index)) {
+    if (!full_index().is_known(index)) {
         return false;
     }
-    const bool had_content = index_.value_hash(index) != field_element();
-    if (!index_.is_corrupt(index)) {
+    const bool had_content = full_index().value_hash(index) != field_element();
+    if (!full_index().is_corrupt(index)) {
         return false;
     }
     if (had_content) {
@@ -491,7 +522,7 @@ bool anti_entropy::is_corrupt(std::size_t index) {
 }
 
 void anti_entropy::report_corrupt_objects(net::monotonic_time now) {
-    for (const std::string& key : index_.take_wrong_joins()) {
+    for (const std::string& key : full_index().take_wrong_joins()) {
         context_.out.log(
             net::log_level::warning, "wrong_join",
             fmt::format("nodes may show different values for '{}': the join of a type in its "
@@ -499,7 +530,7 @@ void anti_entropy::report_corrupt_objects(net::monotonic_time now) {
                         key),
             {{"key", key}});
     }
-    std::ranges::copy(index_.take_damaged_keys(), std::back_inserter(corrupt_));
+    std::ranges::copy(full_index().take_damaged_keys(), std::back_inserter(corrupt_));
     for (const std::size_t index : std::exchange(corrupt_, {})) {
         const stored_object* const object = objects_.table().find_at(index);
         context_.out.log(
@@ -522,13 +553,13 @@ void anti_entropy::replace_damaged_copies() {
     std::set<field_element> key_hashes;
     for (const auto& [id, member] : members_) {
         for (const auto& [key_hash, copies] : member->comparison().contradictions()) {
-            if (!member->is_busy() && index_.value_hash_of(key_hash) == copies.ours) {
+            if (!member->is_busy() && full_index().value_hash_of(key_hash) == copies.ours) {
                 key_hashes.insert(key_hash);
             }
         }
     }
     for (const field_element key_hash : key_hashes) {
-        const field_element ours = index_.value_hash_of(key_hash);
+        const field_element ours = full_index().value_hash_of(key_hash);
         std::vector<std::optional<field_element>> copies{ours};
         for (const auto& [id, member] : members_) {
             copies.push_back(vote_of(*member, key_hash));
@@ -553,7 +584,7 @@ void anti_entropy::replace_damaged_copies() {
 }
 
 std::string anti_entropy::describe(field_element key_hash) const {
-    const std::optional<std::size_t> index = index_.find(key_hash);
+    const std::optional<std::size_t> index = full_index().find(key_hash);
     return index ? fmt::format(" (key '{}')", objects_.at(*index).key()) : std::string();
 }
 

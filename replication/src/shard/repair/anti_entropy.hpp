@@ -40,6 +40,7 @@
 #include "base/procedure.hpp"
 #include "shard/progress/ack_exchange.hpp"
 #include "shard/repair/peer_repair.hpp"
+#include "shard/repair/repair_keys.hpp"
 #include "shard/repair/repair_link.hpp"
 #include "shard/repair/repair_server.hpp"
 #include "shard/repair/state_index.hpp"
@@ -60,11 +61,11 @@ namespace phoenix::replication {
 class anti_entropy final : public builtin_protocol {
 public:
     /// The first four arguments must outlive the protocol, and `calls` must have the same links. All nodes need the same
-    /// `key`. `admin_bytes_max` is the state_budget of the objects that admin clients and clients request. Throws
+    /// `keys`, which may change. `admin_bytes_max` is the state_budget of the objects that admin clients and clients request. Throws
     /// errc::invalid_options.
     anti_entropy(net::loop& owner, object_store& objects, ack_exchange& others, const change_history& history,
                  rpc_service& calls, const repair_options& options, const codec::limits& frames,
-                 std::span<const std::byte> key, std::size_t admin_bytes_max = 0);
+                 std::shared_ptr<const repair_keys> keys, std::size_t admin_bytes_max = 0);
 
     /// Runs the rounds, the checks of memory, and the tasks of all links, until it is cancelled.
     [[nodiscard]] net::task<> run() override;
@@ -95,7 +96,7 @@ public:
     [[nodiscard]] bool is_corrupt(std::size_t index);
 
     /// See state_index::prepare_check().
-    [[nodiscard]] bool prepare_check(std::size_t index) { return index_.prepare_check(index); }
+    [[nodiscard]] bool prepare_check(std::size_t index) { return full_index().prepare_check(index); }
 
     /// True while this node searches for differences, or waits for copies of objects.
     [[nodiscard]] bool is_busy() const noexcept {
@@ -121,10 +122,13 @@ private:
     struct linked_peer {
         linked_peer(anti_entropy& owner, link_id id, const link_peer& peer);
 
+        const link_peer described;
         repair_link link;
         /// Null for a client or an admin client.
         const std::unique_ptr<peer_repair> member;
         repair_server server;
+        /// The number of unfinished tasks. One of them is peer_repair::run().
+        std::size_t tasks = 0;
     };
 
     struct round_plan {
@@ -145,6 +149,8 @@ private:
     // --- Tasks.
 
     [[nodiscard]] static net::task<> host_tasks(net::scope& children, anti_entropy* self);
+    /// Keeps `peer` alive until the task has ended.
+    [[nodiscard]] static net::task<> run_for(std::shared_ptr<linked_peer> peer, net::task<> work);
     /// Starts a task of a link, at once or when run() begins.
     void spawn(std::shared_ptr<linked_peer> peer, net::task<> work);
     template <class Request>
@@ -199,16 +205,22 @@ private:
     /// Returns the index for a link. A client gets one of only the types that it reads, unless there are too many such
     /// indexes; in that case, the client finds that the scopes differ.
     [[nodiscard]] std::shared_ptr<shared_index> index_for(const link_peer& peer);
+    /// Begins a new index if the node's secret has changed, as soon as no comparison with a member is under way.
+    void follow_key(net::monotonic_time now);
+
+    [[nodiscard]] state_index& full_index() const noexcept { return full_index_->index; }
 
     object_store& objects_;
     ack_exchange& others_;
     repair_options options_;
     codec::limits frames_;
-    std::vector<std::byte> key_;
-    const std::shared_ptr<shared_index> full_index_;
-    state_index& index_ = full_index_->index;
-    /// The indexes for clients that lack some types, by the ids that they cover. The clients' links own them.
-    std::map<std::vector<std::uint64_t>, std::weak_ptr<shared_index>> partial_indexes_;
+    const std::shared_ptr<const repair_keys> keys_;
+    /// The key of `full_index_`.
+    digest256 key_;
+    std::shared_ptr<shared_index> full_index_;
+    /// The indexes for clients that lack some types or have a client key, by their key and the ids that they cover. The
+    /// clients' links own them.
+    std::map<std::pair<digest256, std::vector<std::uint64_t>>, std::weak_ptr<shared_index>> partial_indexes_;
     repair_context context_;
     state_budget admin_states_;
     std::map<link_id, std::shared_ptr<linked_peer>> links_;

@@ -117,7 +117,6 @@ constexpr std::string_view block_mark = "```hex ";
     options.secret = "sixteen bytes or more";
     options.types = {{"set", types.at<text_set>().fingerprint()}};
     options.compressions = 0b11110 | codec::compact_acks_bit;
-    options.security.frames = frame_authentication::off;
     return options;
 }
 
@@ -129,18 +128,9 @@ constexpr std::string_view block_mark = "```hex ";
             [](node_id /*node*/) -> std::uint64_t { return 0; }};
 }
 
-void authenticate_a_frame(examples& made) {
-    handshake_options dialers = options_of(1, lab_types());
-    handshake_options acceptors = options_of(2, lab_types());
-    dialers.security.frames = frame_authentication::preferred;
-    acceptors.security.frames = frame_authentication::preferred;
-    handshake dialer = handshake_of(dialers);
-    const handshake acceptor = handshake_of(acceptors);
-    made["authenticating-dialer-hello"] = copy_of(dialer.hello().bytes());
-    made["authenticating-acceptor-hello"] = copy_of(acceptor.hello().bytes());
-    made["authenticating-dialer-proof"] = copy_of(dialer.receive(acceptor.hello()).at(0).bytes());
+void encrypt_a_frame(examples& made, const handshake& dialer) {
     auto [near, far] = memory_transport::connect(1024);
-    authenticated_transport records(std::move(near), dialer.keys().value(), {});
+    record_transport records(std::move(near), dialer.keys().value(), {});
     for (const std::uint64_t token : {6U, 7U}) {
         BOOST_TEST_REQUIRE(records.try_write(codec::encode(codec::ping{token}).bytes()));
         made["record"] = copy_of(far->try_read().value());
@@ -148,7 +138,6 @@ void authenticate_a_frame(examples& made) {
 }
 
 void shake_hands(examples& made) {
-    authenticate_a_frame(made);
     const handshake_options dialers = options_of(1, lab_types());
     const handshake_options acceptors = options_of(2, lab_types());
     handshake dialer = handshake_of(dialers);
@@ -165,6 +154,7 @@ void shake_hands(examples& made) {
     const auto third = dialer.receive(second[0]);
     BOOST_TEST_REQUIRE(third.size() == 1U);
     made["dialer-welcome"] = copy_of(third[0].bytes());
+    encrypt_a_frame(made, dialer);
 }
 
 void acknowledge_a_batch(examples& made) {

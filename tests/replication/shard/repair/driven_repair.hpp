@@ -33,8 +33,8 @@ struct hasty_host final : repair_host {
 class driven_repair {
 public:
     driven_repair(object_store& objects, replicator& machine)
-        : calls(loop, objects.self().node, {}),
-          repair(loop, objects, machine.acks(), machine.history(), calls, {}, {}, {}) {
+        : calls(loop, objects.self().node, {}), repair(loop, objects, machine.acks(), machine.history(),
+                                                       calls, {}, {}, std::make_shared<repair_keys>()) {
         tasks_.spawn(repair.run());
     }
 

@@ -53,6 +53,9 @@ public:
     /// Sets the limits for the frames that follow. Only `frame_bytes_max` is used.
     void set_limits(const limits& bounds);
 
+    /// Ignores the checksums of the frames that follow, because a cipher's tag covers their bytes.
+    void ignore_checksums() noexcept { verifies_checksums_ = false; }
+
     /// Number of buffered bytes of an incomplete frame.
     [[nodiscard]] std::size_t buffered() const noexcept { return delivered_ ? 0 : held_; }
 
@@ -76,6 +79,7 @@ private:
 
     std::uint32_t frame_bytes_max_;
     bool lost_ = false;
+    bool verifies_checksums_ = true;
     /// True if the last call returned the buffered frame.
     bool delivered_ = false;
     /// Position of the current frame in the stream.

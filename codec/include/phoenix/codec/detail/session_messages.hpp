@@ -19,6 +19,10 @@ namespace hello_feature {
 inline constexpr std::uint64_t frame_authentication = 1;
 /// The sender has no secret, and relies on its certificate. Only set on a connection with TLS.
 inline constexpr std::uint64_t no_secret = 2;
+/// The sender can encrypt the frames after its proof. Never set on a connection with TLS.
+inline constexpr std::uint64_t encryption = 4;
+/// The sender does without encryption, if the peer does so, too.
+inline constexpr std::uint64_t waives_encryption = 8;
 
 } // namespace hello_feature
 

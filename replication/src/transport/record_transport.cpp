@@ -1,4 +1,4 @@
-#include "transport/authenticated_transport.hpp"
+#include "transport/record_transport.hpp"
 
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/turn_budget.hpp>
@@ -14,21 +14,22 @@
 namespace phoenix::replication {
 
 static_assert(std::endian::native == std::endian::little, "the header of a record is copied as a number");
-static_assert(sealed_bytes_max % authenticated_transport::data_bytes_max == 0, "write() seals whole records");
+static_assert(sealed_bytes_max % record_transport::data_bytes_max == 0, "write() seals whole records");
 
-authenticated_transport::authenticated_transport(std::unique_ptr<transport>&& inner, const record_keys& keys,
-                                                 std::span<const std::byte> arrived)
-    : receiving_(keys.receiving), sending_(keys.sending), inner_(std::move(inner)),
-      received_bytes_(inner_->received_bytes() - arrived.size()), arrived_(arrived) {}
+record_transport::record_transport(std::unique_ptr<transport>&& inner, const record_keys& keys,
+                                   std::span<const std::byte> arrived)
+    : receiving_(keys.receiving, keys.encrypts), sending_(keys.sending, keys.encrypts),
+      inner_(std::move(inner)), received_bytes_(inner_->received_bytes() - arrived.size()),
+      arrived_(arrived) {}
 
-void authenticated_transport::reset() noexcept {
+void record_transport::reset() noexcept {
     arrived_ = {};
     inner_->reset();
 }
 
 // --- Reading.
 
-std::optional<std::span<const std::byte>> authenticated_transport::try_read() {
+std::optional<std::span<const std::byte>> record_transport::try_read() {
     for (;;) {
         if (const auto data = next_record()) {
             return data;
@@ -44,39 +45,41 @@ std::optional<std::span<const std::byte>> authenticated_transport::try_read() {
     }
 }
 
-std::optional<std::span<const std::byte>> authenticated_transport::next_record() {
-    if (std::exchange(is_partial_delivered_, false)) {
-        partial_.clear();
-    }
+std::optional<std::span<const std::byte>> record_transport::next_record() {
     if (arrived_.empty()) {
         return std::nullopt;
     }
-    if (partial_.empty() && arrived_.size() >= header_bytes) {
+    if (gathered_ == 0 && arrived_.size() >= header_bytes) {
         if (const std::size_t size = checked_size(arrived_); size <= arrived_.size()) {
             const std::span<const std::byte> data = verified(arrived_.first(size));
             arrived_ = arrived_.subspan(size);
             return data;
         }
     }
-    if (!gather(header_bytes) || !gather(checked_size(partial_))) {
+    if (!gather(header_bytes) || !gather(checked_size(buffer_))) {
         return std::nullopt;
     }
-    const std::span<const std::byte> data = verified(partial_);
-    is_partial_delivered_ = true;
-    return data;
+    return verified(std::span(buffer_).first(std::exchange(gathered_, 0)));
 }
 
-bool authenticated_transport::gather(std::size_t size) {
-    const std::size_t taken = std::min(arrived_.size(), size - std::min(size, partial_.size()));
+bool record_transport::gather(std::size_t size) {
+    const std::size_t taken = std::min(arrived_.size(), size - std::min(size, gathered_));
     if (taken > 0) {
-        partial_.reserve(size);
-        partial_.insert(partial_.end(), arrived_.data(), arrived_.data() + taken);
+        make_room(size);
+        std::memcpy(buffer_.data() + gathered_, arrived_.data(), taken);
+        gathered_ += taken;
         arrived_ = arrived_.subspan(taken);
     }
-    return partial_.size() >= size;
+    return gathered_ >= size;
 }
 
-std::size_t authenticated_transport::checked_size(std::span<const std::byte> record) const {
+void record_transport::make_room(std::size_t size) {
+    if (size > buffer_.size()) [[unlikely]] {
+        buffer_.resize(size);
+    }
+}
+
+std::size_t record_transport::checked_size(std::span<const std::byte> record) const {
     std::uint64_t length = 0;
     std::memcpy(&length, record.data(), header_bytes);
     if (length == 0 || length > data_bytes_max) {
@@ -88,20 +91,21 @@ std::size_t authenticated_transport::checked_size(std::span<const std::byte> rec
     return length + overhead_bytes;
 }
 
-std::span<const std::byte> authenticated_transport::verified(std::span<const std::byte> record) {
-    const std::span<const std::byte> covered = record.first(record.size() - sizeof(gmac::tag));
-    if (!receiving_.verify(next_received_, covered, record.last<sizeof(gmac::tag)>())) {
+std::span<const std::byte> record_transport::verified(std::span<const std::byte> record) {
+    make_room(record.size());
+    const auto data = receiving_.open(next_received_, record, buffer_.data() + header_bytes);
+    if (!data) {
         throw session_closed(
             close_reason::altered,
             fmt::format("record {} has a wrong MAC: check the network and any proxy", next_received_));
     }
     ++next_received_;
     received_bytes_ += record.size();
-    return covered.subspan(header_bytes);
+    return *data;
 }
 
-std::span<const std::byte> authenticated_transport::end_of_input() const {
-    if (!partial_.empty()) {
+std::span<const std::byte> record_transport::end_of_input() const {
+    if (gathered_ > 0) {
         net::throw_error(net::errc::end_of_stream, "the connection ended in the middle of a record");
     }
     return {};
@@ -109,16 +113,12 @@ std::span<const std::byte> authenticated_transport::end_of_input() const {
 
 // --- Writing.
 
-std::size_t authenticated_transport::seal(std::span<const std::byte> data, std::span<std::byte> out) {
-    const std::uint64_t length = data.size();
-    std::memcpy(out.data(), &length, header_bytes);
-    std::memcpy(out.data() + header_bytes, data.data(), data.size());
-    const gmac::tag tag = sending_.sign(next_sent_, out.first(header_bytes + data.size()));
-    std::memcpy(out.data() + header_bytes + data.size(), tag.data(), tag.size());
+std::size_t record_transport::seal(std::span<const std::byte> data, std::span<std::byte> out) {
+    sending_.seal(next_sent_, data, out.data());
     return data.size() + overhead_bytes;
 }
 
-bool authenticated_transport::try_write(std::span<const std::byte> data) {
+bool record_transport::try_write(std::span<const std::byte> data) {
     if (is_within_write_ || data.size() > data_bytes_max) {
         return false;
     }
@@ -134,7 +134,7 @@ bool authenticated_transport::try_write(std::span<const std::byte> data) {
     return true;
 }
 
-net::task<> authenticated_transport::write(std::span<const std::byte> data) {
+net::task<> record_transport::write(std::span<const std::byte> data) {
     if (std::exchange(is_within_write_, true)) {
         net::throw_error(net::errc::closed, "write: an earlier write has failed halfway");
     }
