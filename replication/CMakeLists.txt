@@ -34,7 +34,8 @@ phoenix_optimize(phoenix_node Os
   shard/repair/difference_search shard/repair/difference_server shard/repair/object_download
   shard/repair/object_fetcher shard/repair/object_server shard/repair/peer_comparison shard/repair/peer_repair
   shard/repair/repair_link shard/repair/repair_server shard/shard_report shard/transfer storage/data_directory
-  storage/file_io storage/journal_reader storage/length_file storage/segment_pool telemetry transport/admission
+  storage/file_io storage/journal_reader storage/length_file storage/segment_pool storage/shortage
+  telemetry transport/admission
   transport/credential_watch transport/close_reason transport/command_link transport/dialer transport/discovery
   transport/handshake
   transport/handshaker transport/link_credentials transport/own_address transport/refusal_list

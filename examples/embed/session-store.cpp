@@ -5,6 +5,7 @@
 #include <phoenix/net/line_reader.hpp>
 #include <phoenix/net/parse_number.hpp>
 #include <phoenix/net/serve.hpp>
+#include <phoenix/net/shielded.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
@@ -30,7 +31,11 @@ public:
     net::task<> talk(net::stream client) {
         net::line_reader lines(client, 64UL * 1024);
         while (const auto line = co_await lines.next()) {
-            co_await client.write(co_await answer(*line) + '\n');
+            // A request that has begun gets its reply, even after SIGTERM: unlike write(), enqueue() is never cancelled.
+            net::event stopping;
+            const std::string reply = co_await net::shielded(answer(*line), stopping) + '\n';
+            client.enqueue(std::as_bytes(std::span(reply)));
+            co_await client.flush();
         }
     }
 

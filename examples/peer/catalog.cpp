@@ -19,6 +19,7 @@
 #include <phoenix/net/line_reader.hpp>
 #include <phoenix/net/parse_number.hpp>
 #include <phoenix/net/serve.hpp>
+#include <phoenix/net/shielded.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/daemon.hpp>
 #include <phoenix/replication/flatbuffer.hpp>
@@ -31,6 +32,7 @@
 #include <iterator>
 #include <map>
 #include <optional>
+#include <span>
 #include <sstream>
 #include <stdexcept>
 #include <string>
@@ -75,14 +77,11 @@ public:
     net::task<> talk(net::stream client) {
         net::line_reader lines(client, 1024);
         while (const auto line = co_await lines.next()) {
-            std::string reply;
-            try {
-                const result<> done = co_await execute(*line, reply);
-                reply += to_string(done) + '\n';
-            } catch (const std::invalid_argument& mistake) {
-                reply = std::string("rejected: ") + mistake.what() + '\n';
-            }
-            co_await client.write(reply);
+            // A request that has begun gets its reply, even after SIGTERM: unlike write(), enqueue() is never cancelled.
+            net::event stopping;
+            const std::string reply = co_await net::shielded(answer(*line), stopping);
+            client.enqueue(std::as_bytes(std::span(reply)));
+            co_await client.flush();
         }
     }
 
@@ -93,6 +92,16 @@ public:
     }
 
 private:
+    net::task<std::string> answer(std::string_view line) {
+        std::string rows;
+        try {
+            const result<> done = co_await execute(line, rows);
+            co_return rows + to_string(done) + '\n';
+        } catch (const std::invalid_argument& mistake) {
+            co_return std::string("rejected: ") + mistake.what() + '\n';
+        }
+    }
+
     /// Appends the lines that precede the outcome to `rows`. Throws std::invalid_argument before any change.
     net::task<result<>> execute(std::string_view line, std::string& rows) {
         std::istringstream input{std::string(line)};

@@ -6,6 +6,8 @@ phoenix_command_test(examples/session_store_example "${Python3_EXECUTABLE}" -B
   "${CMAKE_CURRENT_SOURCE_DIR}/session_store_example.py" "$<TARGET_FILE:example_session-store>")
 phoenix_command_test(examples/catalog_example "${Python3_EXECUTABLE}" -B
   "${CMAKE_CURRENT_SOURCE_DIR}/catalog_example.py" "$<TARGET_FILE:example_catalog>")
+phoenix_command_test(examples/catalog_stops "${Python3_EXECUTABLE}" -B
+  "${CMAKE_CURRENT_SOURCE_DIR}/catalog_stops.py" "$<TARGET_FILE:example_catalog>")
 phoenix_command_test(examples/catalog_guests "${Python3_EXECUTABLE}" -B
   "${CMAKE_CURRENT_SOURCE_DIR}/catalog_guests.py" "$<TARGET_FILE:example_catalog>" "$<TARGET_FILE:phoenix-admin>")
 phoenix_command_test(examples/quoted_examples "${Python3_EXECUTABLE}" -B

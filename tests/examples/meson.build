@@ -17,6 +17,8 @@ test('examples/session_store_example', python,
   args: ['-B', files('session_store_example.py'), example_programs['session-store']], timeout: 300, suite: 'peers')
 test('examples/catalog_example', python,
   args: ['-B', files('catalog_example.py'), example_programs['catalog']], timeout: 300, suite: 'peers')
+test('examples/catalog_stops', python,
+  args: ['-B', files('catalog_stops.py'), example_programs['catalog']], timeout: 300, suite: 'peers')
 test('examples/catalog_guests', python,
   args: ['-B', files('catalog_guests.py'), example_programs['catalog'], phoenix_admin], timeout: 300, suite: 'peers')
 test('examples/demo', python, args: ['-B', files('../../scripts/demo.py'), '--program', example_programs['catalog']],

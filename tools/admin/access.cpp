@@ -119,14 +119,20 @@ void expect_address(const std::string& text) {
     }
 }
 
-std::string printable(std::string_view text) {
+std::string printable_lines(std::string_view text) {
     std::string shown(text);
     std::ranges::replace_if(shown, [](char each) { return each != '\n' && (each < ' ' || each > '~'); }, '?');
     return shown;
 }
 
+std::string printable(std::string_view text) {
+    std::string shown = printable_lines(text);
+    std::ranges::replace(shown, '\n', '?');
+    return shown;
+}
+
 net::task<> print_text(std::string_view piece) {
-    const std::string shown = printable(piece);
+    const std::string shown = printable_lines(piece);
     co_await write_output(STDOUT_FILENO, shown);
 }
 

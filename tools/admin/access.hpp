@@ -72,6 +72,8 @@ private:
 void expect_address(const std::string& text);
 
 /// Replaces the characters that could control a terminal, except for line feeds.
+[[nodiscard]] std::string printable_lines(std::string_view text);
+/// Also replaces line feeds, so that a name cannot pose as a line of the output.
 [[nodiscard]] std::string printable(std::string_view text);
 
 /// Output handlers. The first is for text, and the second for bytes. It throws std::system_error, as at a closed pipe.

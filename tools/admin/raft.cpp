@@ -326,7 +326,7 @@ action define_raft(CLI::App& command) {
         try {
             return manage_group(command.get_subcommands().front()->get_name(), *options);
         } catch (const refusal& error) {
-            std::cerr << "phoenix-admin raft: " << printable(error.what()) << '\n';
+            std::cerr << "phoenix-admin raft: " << printable_lines(error.what()) << '\n';
             return found_problem;
         }
     };

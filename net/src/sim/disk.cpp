@@ -1,6 +1,7 @@
 #include "sim/disk.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <utility>
 
@@ -30,6 +31,7 @@ void disk::behave(const disk_plan& options) {
 
 void disk::calm() noexcept {
     is_calm_ = true;
+    shortage_.reset();
     room_->all = 0;
 }
 
@@ -215,11 +217,14 @@ int disk::write(const descriptor& into, std::uint64_t offset, std::span<const st
         return static_cast<int>(data.size());
     }
     const change_number change = ++changes_;
-    std::size_t written = file.write(change, offset, data);
+    const auto write_if_possible = [&] {
+        return plan_.is_copy_on_write && !room_->has(1) ? 0 : file.write(change, offset, data);
+    };
+    std::size_t written = write_if_possible();
     if (written == 0) {
         // Removed files take up space until their removal is durable, so synchronize all names and retry.
         names_.sync_all();
-        written = file.write(change, offset, data);
+        written = write_if_possible();
     }
     if (written == 0) {
         ++counted_.full;
@@ -329,6 +334,39 @@ int disk::list(std::string_view path, std::vector<std::string>& names) {
         names.push_back(name);
     }
     return 0;
+}
+
+void disk::expect(const shortage& lack) noexcept {
+    shortage_ = lack;
+    shortage_ends_.reset();
+}
+
+int disk::meet_shortage(monotonic_time now, needs of) {
+    if (shortage_ends_ && *shortage_ends_ <= now) {
+        shortage_.reset();
+    }
+    if (std::uint64_t tries = 0; !shortage_ && strikes(plan_.shortage_rate, tries)) {
+        const auto what = static_cast<shortage::kind>(random_.below(3));
+        expect({what, random_.below(2) == 0 ? nanoseconds(0) : up_to(plan_.shortage)});
+    }
+    if (!shortage_ || !(shortage_->what == shortage::kind::descriptors ? of.descriptor : of.space)) {
+        return 0;
+    }
+    if (shortage_->spared_calls > 0) {
+        --shortage_->spared_calls;
+        return 0;
+    }
+    shortage_ends_ = shortage_ends_.value_or(later(now, shortage_->time));
+    ++counted_.shortages;
+    constexpr std::array errors{EMFILE, ENOSPC, EDQUOT};
+    return -errors.at(std::to_underlying(shortage_->what));
+}
+
+void disk::fail_sync(descriptor& which) {
+    if (which.what.file != nullptr) {
+        which.what.file->fail_sync(changes_, random_, counted_);
+        which.failures_reported = which.what.file->failed_syncs();
+    }
 }
 
 nanoseconds disk::up_to(nanoseconds most) {

@@ -22,6 +22,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -78,6 +79,21 @@ public:
 
     [[nodiscard]] change_number last_change() const noexcept { return changes_; }
 
+    // --- Shortages.
+
+    /// The resources that an operation uses.
+    struct needs {
+        bool descriptor = false;
+        bool space = false;
+    };
+
+    /// See world::cause_shortage().
+    void expect(const shortage& lack) noexcept;
+    /// Called before each operation. Returns its error if a shortage prevents it, and 0 otherwise.
+    [[nodiscard]] int meet_shortage(monotonic_time now, needs of);
+    /// Drops unsynchronized data of a file, whose synchronization has met a shortage.
+    void fail_sync(descriptor& which);
+
     // --- Timing, used by sim_files.
 
     /// Returns how long an operation waits before it begins.
@@ -115,6 +131,9 @@ private:
     disk_names names_;
     change_number changes_ = 0;
     monotonic_time stands_until_ = monotonic_time::min();
+    /// The present or the next shortage, and its end once it has begun.
+    std::optional<shortage> shortage_;
+    std::optional<monotonic_time> shortage_ends_;
 };
 
 } // namespace phoenix::net::sim

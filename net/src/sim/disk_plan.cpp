@@ -23,6 +23,8 @@ disk_plan disk_plan::drawn_from(std::uint64_t seed) {
     drawn.write_error_rate = draw("write errors", 20'000);
     drawn.sync_error_rate = draw("sync errors", 50'000);
     drawn.name_error_rate = draw("name errors", 10'000);
+    drawn.shortage_rate = draw("shortages", 5'000);
+    drawn.is_copy_on_write = draw("copy on write", 1'000'000) != 0;
     random_source random(seed, "disks");
     if (random.below(4) == 0) {
         drawn.capacity_bytes = random.between(100'000, 2'000'000);
@@ -41,7 +43,8 @@ void disk_plan::validate() const {
                                       {"sync", sync},
                                       {"jitter", jitter},
                                       {"tail", tail},
-                                      {"stall", stall}}) {
+                                      {"stall", stall},
+                                      {"shortage", shortage}}) {
         if (value < nanoseconds(0) || value > longest) {
             detail::refuse_option(owner, name, fmt::format("{} ns", value.count()), "0 to 1 h");
         }
@@ -49,6 +52,7 @@ void disk_plan::validate() const {
     constexpr std::uint64_t all = 1'000'000;
     for (const auto& [name, value] : {std::pair<std::string_view, std::uint32_t>("tail_rate", tail_rate),
                                       {"stall_rate", stall_rate},
+                                      {"shortage_rate", shortage_rate},
                                       {"interrupt_rate", interrupt_rate},
                                       {"read_error_rate", read_error_rate},
                                       {"write_error_rate", write_error_rate},

@@ -18,6 +18,7 @@ std::string disk_statistics::describe_faults_since(const disk_statistics& before
                                     named{"corruptions", &disk_statistics::corruptions},
                                     named{"misdirections", &disk_statistics::misdirections},
                                     named{"no room", &disk_statistics::full},
+                                    named{"shortages", &disk_statistics::shortages},
                                     named{"dropped sectors", &disk_statistics::dropped_sectors},
                                     named{"kept sectors", &disk_statistics::kept_sectors},
                                     named{"lost sectors", &disk_statistics::lost_sectors},

@@ -85,6 +85,24 @@ bool makes_durable(op_kind kind) {
     return kind == op_kind::sync_data || kind == op_kind::sync_directory;
 }
 
+disk::needs needs_of(const file_op& operation) {
+    switch (operation.kind) {
+    case op_kind::open_file:
+        return {.descriptor = true,
+                .space =
+                    static_cast<const open_file_op&>(operation).options.creation != file_creation::never};
+    case op_kind::list_directory:
+        return {.descriptor = true};
+    case op_kind::sync_directory:
+        return {.descriptor = true, .space = true};
+    case op_kind::read_at:
+    case op_kind::file_size:
+        return {};
+    default:
+        return {.space = true};
+    }
+}
+
 /// The system calls that find a file's size or list a directory never fail with EINTR.
 bool is_interruptible(op_kind kind) {
     return kind != op_kind::file_size && kind != op_kind::list_directory;
@@ -132,6 +150,11 @@ void sim_files::begin(std::uint64_t number) {
     its.may_stand(around_.now());
     if (is_interruptible(kind) && its.may_interrupt()) {
         begun.result = -EINTR;
+    } else if (const int lack = its.meet_shortage(around_.now(), needs_of(*begun.operation)); lack != 0) {
+        begun.result = lack;
+        if (kind == op_kind::sync_data) {
+            its.fail_sync(target_of(*begun.operation));
+        }
     } else if (kind == op_kind::write_at && its.draw() % 2 == 0) {
         begun.is_left = true;
     } else {

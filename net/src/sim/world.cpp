@@ -214,6 +214,10 @@ void world::stall_disk(const node& who, nanoseconds time) {
     core_->tell_disk(who.number(), before);
 }
 
+void world::cause_shortage(const node& who, const shortage& lack) {
+    core_->disk_of(who.number()).expect(lack);
+}
+
 std::string to_string(const file_damage& damage) {
     if (damage.what == file_damage::kind::deleted) {
         return damage.path + " is deleted";

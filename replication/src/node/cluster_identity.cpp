@@ -7,6 +7,7 @@
 #include "base/failure.hpp"
 #include "cluster/list_rules.hpp"
 #include "node/peer_directory.hpp"
+#include "storage/shortage.hpp"
 #include "transport/admission.hpp"
 
 #include <fmt/format.h>
@@ -76,7 +77,7 @@ net::task<> cluster_identity::restore(bool has_past) {
                   {{"node", lists_.self()}, {"reason", e.what()}});
     }
     if (!saved && !has_past && lists_.host().keeps_data()) {
-        co_await file_.write({});
+        co_await patient::retry([this] { return file_.write({}); });
     }
     is_former_ = !saved && has_past;
     restored_ = saved.value_or(codec::raft_member_list());

@@ -10,6 +10,7 @@
 #include "raft/log/disk_id.hpp"
 #include "raft/log/log_directory.hpp"
 #include "storage/file_io.hpp"
+#include "storage/shortage.hpp"
 #include "transport/protocol_host.hpp"
 
 #include <fmt/format.h>
@@ -46,8 +47,8 @@ directory_stamp::directory_stamp(net::loop& owner, const node_options& options)
         const std::string list = list_directory_ + "/members";
         const bool has_list = co_await exists(list);
         if (has_list) {
-            co_await net::remove_file(list);
-            co_await net::sync_directory(list_directory_);
+            co_await patient::remove_file(list);
+            co_await patient::sync_directory(list_directory_);
         }
     }
 }
@@ -91,7 +92,7 @@ void directory_stamp::expect_permission() const {
                           "If it is a copy, its original must never run again",
                       {{"directory", directory_}});
         }
-        co_await write();
+        co_await patient::retry([this] { return write(); });
         co_return;
     }
     for (const auto& [node, row] : members->rows()) {
@@ -101,7 +102,7 @@ void directory_stamp::expect_permission() const {
     }
     // The stamp comes last. After a crash, the directory is still a copy, and all steps are repeated.
     co_await renew_raft_directory();
-    co_await write();
+    co_await patient::retry([this] { return write(); });
     loop_.log(net::log_level::warning, node_component, "copy_accepted",
               fmt::format("{} is a copy, and now {}", directory_,
                           separates() ? "belongs to the separate cluster " + cluster_
@@ -115,13 +116,13 @@ void directory_stamp::expect_permission() const {
         co_return;
     }
     if (on_copy_ == copied_data::moved) {
-        co_await raft::write_disk_id(raft_directory_, *disk);
+        co_await patient::retry([&] { return raft::write_disk_id(raft_directory_, *disk); });
         co_return;
     }
     separated_->former_disk = *disk;
     // The log of this group holds the addresses of the former members. The node creates a new list instead.
     const std::uint64_t list_group = crdt::bytes_hash(std::string(list_keeper::group_name));
-    co_await raft::mark_discarded(raft_directory_, list_group);
+    co_await patient::retry([&] { return raft::mark_discarded(raft_directory_, list_group); });
 }
 
 [[gnu::cold]] net::task<> directory_stamp::read() {
@@ -130,7 +131,7 @@ void directory_stamp::expect_permission() const {
     if (!has_file) {
         co_return;
     }
-    const net::file file = co_await net::file::open(path);
+    const net::file file = co_await patient::open(path);
     const std::uint64_t size = co_await file.size();
     std::vector<std::byte> content(size);
     co_await read_with_retry(file, 0, content);

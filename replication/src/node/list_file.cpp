@@ -5,6 +5,7 @@
 
 #include "cluster/list_rules.hpp"
 #include "raft/log/record_file.hpp"
+#include "storage/shortage.hpp"
 
 #include <system_error>
 #include <vector>
@@ -41,13 +42,13 @@ net::task<> list_file::write(codec::raft_member_list list) {
 net::task<> list_file::remove_mark() {
     const net::semaphore::permit permit = co_await changing_.acquire();
     if (std::exchange(has_mark_, false)) {
-        co_await net::remove_file(path());
-        co_await net::sync_directory(directory_);
+        co_await patient::remove_file(path());
+        co_await patient::sync_directory(directory_);
     }
 }
 
 net::task<> list_file::expect_same_directory() {
-    const net::file opened = co_await net::file::open(directory_);
+    const net::file opened = co_await patient::open(directory_);
     if (const std::uint64_t found = opened.origin(); origin_ == 0) {
         origin_ = found;
     } else if (found != 0 && found != origin_) {

@@ -18,6 +18,7 @@
 #include "cluster/list_rules.hpp"
 #include "node/node_metrics.hpp"
 #include "shard/shard_report.hpp"
+#include "storage/shortage.hpp"
 #include "transport/admission.hpp"
 #include "transport/rpc_service.hpp"
 #include "transport/secrets.hpp"
@@ -338,8 +339,8 @@ net::task<> node_impl::recover() {
     };
     co_await shard_.ticked().until(is_saved);
     try {
-        co_await net::remove_file(rollback_mark(log_->directory()));
-        co_await net::sync_directory(log_->directory());
+        co_await patient::remove_file(rollback_mark(log_->directory()));
+        co_await patient::sync_directory(log_->directory());
     } catch (const std::system_error&) {
         // The journal reports a failed disk, and the next start tries again.
     }

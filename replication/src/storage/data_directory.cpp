@@ -6,6 +6,7 @@
 #include <phoenix/replication/error.hpp>
 
 #include "storage/file_io.hpp"
+#include "storage/shortage.hpp"
 
 #include <algorithm>
 #include <array>
@@ -80,7 +81,7 @@ std::string rollback_mark(const std::string& directory) {
 
 net::task<bool> exists(std::string path) {
     try {
-        const net::file found = co_await net::file::open(std::move(path));
+        const net::file found = co_await patient::open(std::move(path));
         co_return true;
     } catch (const std::system_error& e) {
         if (e.code() != std::errc::no_such_file_or_directory) {
@@ -105,7 +106,7 @@ net::task<> create_durable_directory(std::string path) {
     const std::string parent = directory_of(path);
     for (bool has_tried_parent = false;; has_tried_parent = true) {
         try {
-            co_await net::create_directory(path);
+            co_await patient::create_directory(path);
             break;
         } catch (const std::system_error& e) {
             if (e.code() == std::errc::file_exists) {
@@ -117,7 +118,7 @@ net::task<> create_durable_directory(std::string path) {
         }
         co_await create_durable_directory(parent);
     }
-    co_await net::sync_directory(parent);
+    co_await patient::sync_directory(parent);
 }
 
 net::task<net::file> lock_directory(std::string directory) {

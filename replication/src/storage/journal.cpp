@@ -10,12 +10,15 @@
 #include "base/failure.hpp"
 #include "base/options_check.hpp"
 #include "storage/file_io.hpp"
+#include "storage/shortage.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <ranges>
+#include <system_error>
 #include <utility>
 
 namespace phoenix::replication {
@@ -177,7 +180,8 @@ bool journal::has_room(std::size_t bytes) const noexcept {
     // A quarter of the last segment is reserved for changes that cannot be refused, such as those of other nodes.
     const bool is_allocated =
         std::ranges::all_of(queue_, [](const chunk& each) { return each.segment_bytes == 0; });
-    return !is_lost_ && (!is_full() || (is_allocated && room_ > segments_.next_bytes() / 4 + bytes));
+    return !is_lost_ && !is_short() &&
+           (!is_full() || (is_allocated && room_ > segments_.next_bytes() / 4 + bytes));
 }
 
 // --- Waiting.
@@ -369,10 +373,23 @@ net::task<> journal::write() {
             synchronized_ = loop_.now();
             request_length(1);
         }
-        const std::string failure = co_await failure_of(write_queue());
+        std::optional<std::system_error> failure;
+        try {
+            co_await write_queue();
+        } catch (const std::system_error& e) {
+            rethrow_if_canceled(e);
+            failure = e;
+        }
         note_operation(net::no_deadline);
-        if (!failure.empty()) {
-            give_up_segment(failure);
+        if (failure && is_shortage(failure->code())) [[unlikely]] {
+            requeue_unsynced();
+            co_await pause_for(failure->what());
+            work_.set();
+        } else {
+            if (failure) {
+                give_up_segment(failure->what());
+            }
+            end_shortage();
         }
         sync_due_.set(written_ > durable_ || is_idle_with_outdated_length()
                           ? net::later(synchronized_, options_.sync_interval)
@@ -386,30 +403,26 @@ net::task<> journal::write_queue() {
     const std::uint64_t until = last();
     while (!queue_.empty() && written_ < until) {
         note_operation(loop_.now());
-        if (const std::uint64_t bytes = queue_.front().segment_bytes) {
+        if (queue_.front().segment_bytes != 0) {
             // A segment's first record declares all earlier ones durable. If it reached the disk before them, a loss of
             // power would look like damage. The next sync also covers only the new file.
             if (written_ > durable_) {
                 co_await synchronize();
                 continue; // the queue may have changed
             }
-            // An interruption can leave a segment that was entered, but never written to.
-            const bool has_blank_segment = file_ && file_->size() == 0 && file_->capacity() >= bytes;
-            if (!has_blank_segment) {
-                const std::uint64_t interruptions = interruptions_;
-                file_ = co_await segments_.enter(bytes, queue_.front().first);
-                if (interruptions != interruptions_) {
-                    co_return; // the queued records were dropped; later records can use this segment
-                }
+            const std::uint64_t interruptions = interruptions_;
+            co_await enter_segment();
+            if (interruptions != interruptions_) {
+                co_return; // the queued records were dropped; later records can use this segment
             }
             file_generation_ = queue_.front().generation;
         }
-        chunk next = std::move(queue_.front());
+        const chunk& next = unsynced_.emplace_back(std::move(queue_.front()));
         queue_.pop_front();
         unsynced_since_ = std::min(unsynced_since_, next.appended);
-        queued_bytes_ -= next.bytes.size();
+        queued_bytes_ -= next.size();
+        unsynced_bytes_ += next.size() + sizeof(chunk);
         if (next.large != nullptr) {
-            queued_bytes_ -= record_bytes(next.large->size());
             co_await write_large(next);
             written_ = next.last;
             continue;
@@ -424,13 +437,39 @@ net::task<> journal::write_queue() {
         co_await file_->append(next.bytes);
         written_ = next.last;
     }
-    const bool is_due = net::later(synchronized_, options_.sync_interval) <= loop_.now();
+    const bool is_due = net::later(synchronized_, options_.sync_interval) <= loop_.now() ||
+                        unsynced_bytes_ > options_.backlog_bytes_max / 4;
     if (written_ > durable_ && (wanted_ > durable_ || is_due)) {
         co_await synchronize();
     }
 }
 
-net::task<> journal::write_large(chunk& next) {
+[[gnu::cold]] net::task<> journal::enter_segment() {
+    const std::uint64_t bytes = queue_.front().segment_bytes;
+    // An interruption or a shortage can leave a segment that was entered, but has no records.
+    if (file_ && file_->size() == 0 && file_->capacity() >= bytes) {
+        co_return;
+    }
+    const std::optional<std::string> path = co_await segments_.enter(bytes, queue_.front().first);
+    // Closing the previous segment first frees the descriptors that the next one needs.
+    file_.reset();
+    while (path && !file_) {
+        std::string shortage;
+        try {
+            file_ = co_await segment_writer::open(*path, bytes);
+        } catch (const std::system_error& e) {
+            if (!is_shortage(e.code())) {
+                throw;
+            }
+            shortage = e.what();
+        }
+        if (!file_) {
+            co_await pause_for(std::move(shortage));
+        }
+    }
+}
+
+net::task<> journal::write_large(const chunk& next) {
     // The steps grow with the backlog: a long turn of the loop is better than an interrupted journal.
     const std::size_t step_bytes =
         std::clamp<std::size_t>(queued_bytes_ / 16, 512UL * 1024, 4UL * 1024 * 1024);
@@ -438,13 +477,14 @@ net::task<> journal::write_large(chunk& next) {
     large_payload& payload = *next.large;
     net::turn_budget budget(loop_, step_bytes);
     std::uint32_t checksum = 0;
+    payload.rewind();
     for (auto piece = payload.next(); !piece.empty(); piece = payload.next()) {
         checksum = codec::crc32c(piece, checksum);
         if (budget.spend(piece.size())) {
             co_await net::next_turn();
         }
     }
-    std::vector<std::byte>& buffer = next.bytes;
+    std::vector<std::byte> buffer = next.bytes;
     const std::uint64_t end = file_->size() + buffer.size() + record_bytes(payload.size());
     append_record_header(buffer, next.large_head, payload.size(), checksum);
     payload.rewind();
@@ -477,6 +517,8 @@ void journal::note_durable() {
     PHOENIX_ASSERT(durable_ <= written_ && written_ < next_,
                    "durability is never revoked, and covers only records that exist", durable_, written_,
                    next_);
+    unsynced_.clear();
+    unsynced_bytes_ = 0;
     if (is_lost_) [[unlikely]] {
         return;
     }
@@ -494,6 +536,46 @@ void journal::note_durable() {
     repeated_bytes_ = 0;
     segments_.note_durable(durable_);
     report_progress();
+}
+
+// --- Shortages and failures.
+
+[[gnu::cold]] net::task<> journal::pause_for(std::string shortage) {
+    const bool is_new = !is_short();
+    shortage_pause_ = pause_in_shortage(shortage_pause_);
+    note_operation(net::no_deadline);
+    if (is_new) {
+        loop_.log(net::log_level::error, journal_component, "journal_full",
+                  "changes that must be durable are refused until the journal can be written: " + shortage,
+                  {{"directory", folder_}, {"reason", shortage}});
+        report_progress();
+    }
+    co_await net::sleep_for(shortage_pause_);
+}
+
+void journal::end_shortage() {
+    if (is_short()) [[unlikely]] {
+        shortage_pause_ = {};
+        loop_.log(net::log_level::info, journal_component, "journal_has_room",
+                  "the journal can be written again", {{"directory", folder_}});
+        report_progress();
+    }
+}
+
+[[gnu::cold]] void journal::requeue_unsynced() {
+    for (chunk& each : std::views::reverse(unsynced_)) {
+        queued_bytes_ += each.size();
+        queue_.push_front(std::move(each));
+    }
+    unsynced_.clear();
+    unsynced_bytes_ = 0;
+    unsynced_since_ = net::no_deadline;
+    written_ = durable_;
+    if (file_) {
+        file_->rewind();
+    }
+    // Only a sync shows that the shortage has ended.
+    wanted_ = last();
 }
 
 void journal::interrupt(const std::string& why) {
@@ -519,9 +601,11 @@ void journal::drop_queue() {
 }
 
 void journal::give_up_segment(const std::string& why) {
-    // The sync is not retried. After a failure, the kernel marks the pages as clean, so a second sync would succeed
+    // The sync is not repeated. After a failure, the kernel marks the pages as clean, so a second sync would succeed
     // without writing them (A. Rebello et al., "Can Applications Recover from fsync Failures?", 2020).
     file_.reset();
+    unsynced_.clear();
+    unsynced_bytes_ = 0;
     unsynced_since_ = net::no_deadline;
     written_ = durable_;
     segments_.note_failure();

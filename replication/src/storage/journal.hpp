@@ -11,11 +11,14 @@
 // small and get larger as the journal is used. A segment is reused once forget_before() has released its records.
 // Appending thus neither changes the size of a file nor allocates disk space.
 //
-// If the disk is full, records wait in memory, and has_room() returns false until a new segment can be allocated. If
-// too many records wait, the journal is interrupted: it drops them, and continues in a new segment. A failed write or
-// sync also interrupts the journal, and drops all records that are not durable. The failed segment is never reused,
-// since the kernel may have lost data. After an interruption, users must append the dropped data again, or write a
-// snapshot.
+// During a shortage of space, quota or descriptors, records wait in memory, and has_room() returns false. On btrfs or
+// NFS, even a write or a sync within a segment can meet one. So the journal keeps all records until they are durable, and
+// then writes them again.
+//
+// If too many records wait, the journal is interrupted: it drops them, and continues in a new segment. Any other failure
+// of a write or a sync also interrupts the journal, and drops all records that are not durable. The failed segment is
+// never reused, since the kernel may have lost data. After an interruption, users must append the dropped data again, or
+// write a snapshot.
 //
 // The journal records its durable length in a file of its own (length_file.hpp): after the first sync of each segment,
 // once it has been idle for a sync interval, and in finish(). No caller of until_durable() waits for that.
@@ -50,7 +53,7 @@
 namespace phoenix::replication {
 
 /// A record's payload that is too large to be copied or checksummed in one turn of the event loop.
-/// The journal reads it twice: first for the checksum, then to write it.
+/// The journal reads it at least twice: first for the checksum, then to write it.
 class large_payload {
 public:
     large_payload() = default;
@@ -139,8 +142,9 @@ public:
     /// The size of the records that are not written yet.
     [[nodiscard]] std::size_t backlog_bytes() const noexcept { return queued_bytes_; }
 
-    /// True if no segment can be allocated, and no suitable one is free apart from the reserved segment.
-    [[nodiscard]] bool is_full() const noexcept { return segments_.is_full(); }
+    /// True while a shortage keeps records from being written; also if no segment can be allocated, and no suitable one is
+    /// free apart from the reserved segment.
+    [[nodiscard]] bool is_full() const noexcept { return is_short() || segments_.is_full(); }
 
     /// Sets whether the reserved segment may be used. While the disk is full, this segment is kept for records that
     /// must be durable before any space can be freed.
@@ -178,13 +182,19 @@ private:
         record_head large_head;
         /// The time of the first record.
         net::monotonic_time appended = net::no_deadline;
+
+        [[nodiscard]] std::size_t size() const noexcept {
+            return bytes.size() + (large != nullptr ? record_bytes(large->size()) : 0);
+        }
     };
 
     [[nodiscard]] static net::task<> run_both(net::scope& children, journal* self);
     [[nodiscard]] net::task<> write();
     [[nodiscard]] net::task<> write_queue();
+    /// Begins a segment for the first chunk, unless the present one is still blank.
+    [[nodiscard]] net::task<> enter_segment();
     /// Writes a chunk that ends with a large record.
-    [[nodiscard]] net::task<> write_large(chunk& next);
+    [[nodiscard]] net::task<> write_large(const chunk& next);
     [[nodiscard]] net::task<> synchronize();
     /// Keeps is_stalled() up to date.
     [[nodiscard]] net::task<> watch();
@@ -211,6 +221,14 @@ private:
     /// Appends a record even if the backlog is full.
     std::uint64_t enqueue(record_kind kind, std::span<const std::span<const std::byte>> pieces);
     void begin_segment(std::size_t record);
+
+    [[nodiscard]] bool is_short() const noexcept { return shortage_pause_ > net::nanoseconds(0); }
+
+    /// Reports a shortage, and waits until the next attempt is due.
+    [[nodiscard]] net::task<> pause_for(std::string shortage);
+    void end_shortage();
+    /// Returns the records that are not durable to the queue. A failed sync may have dropped any of their bytes.
+    void requeue_unsynced();
     /// Abandons the current segment after an error, and drops all records that are not durable.
     void give_up_segment(const std::string& why);
     void report_progress();
@@ -239,6 +257,12 @@ private:
 
     std::deque<chunk> queue_;
     std::size_t queued_bytes_ = 0;
+    /// The chunks that have left the queue, and are not durable yet; and the memory that they take. They all belong to the
+    /// current segment.
+    std::vector<chunk> unsynced_;
+    std::size_t unsynced_bytes_ = 0;
+    /// The last pause between two attempts to write; zero unless there is a shortage.
+    net::nanoseconds shortage_pause_{0};
     /// Size of the records that were appended again after the restart. Until the first sync, append() adds this size to
     /// its backlog limit.
     std::size_t repeated_bytes_ = 0;

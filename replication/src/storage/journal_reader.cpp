@@ -10,6 +10,7 @@
 #include "storage/bundle.hpp"
 #include "storage/file_io.hpp"
 #include "storage/length_file.hpp"
+#include "storage/shortage.hpp"
 
 #include <algorithm>
 #include <charconv>
@@ -57,7 +58,7 @@ struct segment_file {
 }
 
 [[nodiscard]] net::task<std::vector<std::byte>> read_file(std::string path) {
-    const net::file from = co_await net::file::open(std::move(path));
+    const net::file from = co_await patient::open(std::move(path));
     const std::uint64_t bytes = co_await from.size();
     co_return co_await read_file(from, bytes);
 }
@@ -185,11 +186,11 @@ struct segment_file {
 find_segments(std::string folder, std::uint64_t from, journal_series series, journal_content& found) {
     std::vector<segment_file> all;
     // An earlier process may have ended before the names of its last files were durable.
-    co_await net::sync_directory(folder);
+    co_await patient::sync_directory(folder);
     // A running journal only gets longer, and creates the file `length` before its first segment. So that file is read
     // before the segments, and once more if it was not there yet.
     found.length = co_await read_length(folder);
-    const std::vector<std::string> names = co_await net::list_directory(folder);
+    const std::vector<std::string> names = co_await patient::list_directory(folder);
     if (!found.length) {
         found.length = co_await read_length(folder);
     }
@@ -201,7 +202,7 @@ find_segments(std::string folder, std::uint64_t from, journal_series series, jou
             continue;
         }
         const std::string path = folder + "/" + name;
-        const net::file opened = co_await net::file::open(path);
+        const net::file opened = co_await patient::open(path);
         const std::uint64_t bytes = co_await opened.size();
         const std::vector<std::byte> head = co_await read_file(opened, segment_begin_bytes);
         std::optional<segment_begin> begin = read_segment_begin(head);

@@ -4,6 +4,7 @@
 #include <phoenix/replication/detail/storage/data_directory.hpp>
 
 #include "storage/file_io.hpp"
+#include "storage/shortage.hpp"
 
 #include <utility>
 #include <vector>
@@ -72,7 +73,7 @@ std::string length_path(const std::string& folder) {
     std::vector<std::byte> content(2 * length_copy_bytes);
     const bool has_file = co_await exists(path);
     if (has_file) {
-        const net::file file = co_await net::file::open(path);
+        const net::file file = co_await patient::open(path);
         co_await read_with_retry(file, 0, content);
     }
     co_return decode_length(content, folder);

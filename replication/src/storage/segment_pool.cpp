@@ -7,6 +7,7 @@
 
 #include "base/failure.hpp"
 #include "storage/file_io.hpp"
+#include "storage/shortage.hpp"
 
 #include <fmt/format.h>
 
@@ -194,7 +195,7 @@ void segment_pool::use_reserve(bool may) noexcept {
     has_spare_.set();
 }
 
-net::task<std::optional<segment_writer>> segment_pool::enter(std::uint64_t bytes, std::uint64_t first) {
+net::task<std::optional<std::string>> segment_pool::enter(std::uint64_t bytes, std::uint64_t first) {
     spare_bytes_ = std::max(segment_bytes_, bytes);
     is_interrupted_ = false;
     while (!may_enter(bytes) && !is_interrupted_) {
@@ -222,7 +223,7 @@ net::task<std::optional<segment_writer>> segment_pool::enter(std::uint64_t bytes
     spare_wanted_.set();
     next.first = first;
     used_.push_back(next);
-    co_return co_await segment_writer::open(next.path, bytes);
+    co_return next.path;
 }
 
 void segment_pool::interrupt() {
@@ -286,10 +287,16 @@ bool segment_pool::lacks_spares() const noexcept {
 
 [[gnu::cold]] net::task<> segment_pool::delete_unwanted() {
     for (const std::string& each : std::exchange(unwanted_, {})) {
-        const std::string failure = co_await failure_of(net::remove_file(each));
-        if (!failure.empty()) {
-            loop_.log(net::log_level::warning, segments_component, "journal_remove_failed", failure,
-                      {{"directory", folder_}, {"reason", failure}});
+        try {
+            co_await net::remove_file(each);
+        } catch (const std::system_error& e) {
+            rethrow_if_canceled(e);
+            if (is_shortage(e.code())) {
+                unwanted_.push_back(each); // a copy-on-write disk needs space even for this
+            } else {
+                loop_.log(net::log_level::warning, segments_component, "journal_remove_failed", e.what(),
+                          {{"directory", folder_}, {"reason", e.what()}});
+            }
         }
     }
 }

@@ -15,7 +15,6 @@
 #include <phoenix/replication/options.hpp>
 
 #include "storage/length_file.hpp"
-#include "storage/segment_writer.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -59,9 +58,9 @@ public:
         return bytes < segment_bytes_ / 2 && (next_bytes_ == segment_bytes_ || spares(next_bytes_) > 0);
     }
 
-    /// Waits for a free file of at least `bytes` bytes, and opens it for the records from number `first` on. Returns
-    /// nothing if interrupt() is called while it waits.
-    [[nodiscard]] net::task<std::optional<segment_writer>> enter(std::uint64_t bytes, std::uint64_t first);
+    /// Waits for a free file of at least `bytes` bytes, and takes it for the records from number `first` on. Returns
+    /// its path; nothing if interrupt() is called while it waits.
+    [[nodiscard]] net::task<std::optional<std::string>> enter(std::uint64_t bytes, std::uint64_t first);
 
     /// Must be called when the journal drops records. Makes a waiting enter() return. If the journal was copying
     /// records from old files, those files stay in use, since the copies may be lost.

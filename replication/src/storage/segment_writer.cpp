@@ -49,6 +49,19 @@ net::task<> segment_writer::append_durably(std::span<const std::byte> bytes) {
         co_await file_.write_durably_at(size_, bytes);
     }
     advance(bytes);
+    durable_size_ = size_;
+}
+
+net::task<> segment_writer::synchronize() {
+    co_await file_.sync_data();
+    durable_size_ = size_;
+}
+
+void segment_writer::rewind() noexcept {
+    size_ = durable_size_;
+    // The buffer may no longer begin with the incomplete block, so the rest of this file uses the page cache.
+    direct_.reset();
+    buffer_.reset();
 }
 
 void segment_writer::advance(std::span<const std::byte> written) noexcept {

@@ -9,7 +9,8 @@
 // worker thread of the kernel, and takes about a third less time on a fast disk. Such a write covers whole blocks:
 // it repeats the earlier bytes of the first block, and pads the last block with zeros.
 //
-// Errors are those of net::file. Await one call at a time. After an error, do not use the writer again.
+// Errors are those of net::file. Await one call at a time. After a shortage, call rewind(). After any other error, do
+// not use the writer again.
 #pragma once
 
 #include <phoenix/net/file.hpp>
@@ -44,7 +45,10 @@ public:
     [[nodiscard]] net::task<> append_durably(std::span<const std::byte> bytes);
 
     /// Makes all appended bytes durable.
-    [[nodiscard]] net::task<> synchronize() { return file_.sync_data(); }
+    [[nodiscard]] net::task<> synchronize();
+
+    /// Goes back to the end of the durable bytes, so that the later ones can be appended again.
+    void rewind() noexcept;
 
 private:
     static constexpr std::size_t block_bytes = 4096;
@@ -66,6 +70,7 @@ private:
     std::unique_ptr<blocks> buffer_;
     std::uint64_t capacity_;
     std::uint64_t size_ = 0;
+    std::uint64_t durable_size_ = 0;
 };
 
 } // namespace phoenix::replication

@@ -18,12 +18,12 @@ namespace {
 
 static_assert(std::endian::native == std::endian::little, "the nonce begins with the number's lowest byte");
 
-constexpr std::size_t block_bytes = 16;
+constexpr std::size_t aes_block_bytes = 16;
 constexpr std::size_t short_bytes_max = 2048;
 
 using block = std::array<std::uint64_t, 2>;
 /// Element n is the encrypted block with the counter n. Counter 1 masks the tag, and the data begins at counter 2.
-using key_stream = std::array<block, 2 + short_bytes_max / block_bytes>;
+using key_stream = std::array<block, 2 + short_bytes_max / aes_block_bytes>;
 using nonce = std::array<unsigned char, 12>;
 using evp_context = std::unique_ptr<EVP_CIPHER_CTX, void (*)(EVP_CIPHER_CTX*)>;
 
@@ -55,7 +55,7 @@ struct aes_gcm::state {
     // --- The block cipher, as CRYPTO_gcm128 calls it.
 
     static void encrypt_block(const unsigned char* counter, unsigned char* out, const void* self) {
-        std::memcpy(out, static_cast<const state*>(self)->find(counter), block_bytes);
+        std::memcpy(out, static_cast<const state*>(self)->find(counter), aes_block_bytes);
     }
 
     static void apply_blocks(const unsigned char* in, unsigned char* out, std::size_t count, const void* self,
@@ -63,26 +63,26 @@ struct aes_gcm::state {
         const block* const masks = static_cast<const state*>(self)->find(first_counter);
         for (std::size_t index = 0; index < count; ++index) {
             block each;
-            std::memcpy(each.data(), in + index * block_bytes, block_bytes);
+            std::memcpy(each.data(), in + index * aes_block_bytes, aes_block_bytes);
             each = {each[0] ^ masks[index][0], each[1] ^ masks[index][1]};
-            std::memcpy(out + index * block_bytes, each.data(), block_bytes);
+            std::memcpy(out + index * aes_block_bytes, each.data(), aes_block_bytes);
         }
     }
 
     [[nodiscard]] const block* find(const unsigned char* counter) const noexcept {
-        return stream + counter[block_bytes - 1];
+        return stream + counter[aes_block_bytes - 1];
     }
 
     // --- Messages.
 
     void encrypt_in_place(block* first, std::size_t count) const {
         expect_success(EVP_Cipher(blocks.get(), as_chars(first), as_chars(first),
-                                  static_cast<unsigned>(count * block_bytes)) > 0);
+                                  static_cast<unsigned>(count * aes_block_bytes)) > 0);
     }
 
     /// Begins a message with `size` encrypted bytes. `room` must live until the message has its tag.
     void begin_short(std::uint64_t number, std::size_t size, key_stream& room) {
-        const std::size_t count = 1 + (size + block_bytes - 1) / block_bytes;
+        const std::size_t count = 1 + (size + aes_block_bytes - 1) / aes_block_bytes;
         for (std::uint64_t counter = 1; counter <= count; ++counter) {
             room[counter] = {number, counter << 56U};
         }

@@ -1,5 +1,8 @@
-// Secrets that change while nodes run, and the keys of clients.
+// Links that a secret protects: against eavesdroppers, while the secret changes, and with the keys of clients.
+#include <phoenix/net/connect.hpp>
 #include <phoenix/net/file.hpp>
+#include <phoenix/net/serve.hpp>
+#include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/accept_clients.hpp>
 #include <phoenix/replication/admin.hpp>
 
@@ -29,6 +32,46 @@ net::task<> save_secrets(std::string text) {
         "/secret", {.access = net::file_access::read_write, .creation = net::file_creation::if_missing});
     co_await out.resize(0);
     co_await out.write_at(0, std::as_bytes(std::span(text)));
+}
+
+net::task<> copy_and_keep(net::stream* from, net::stream* to, std::string* seen) {
+    for (auto data = co_await from->read_some(); !data.empty(); data = co_await from->read_some()) {
+        seen->append(reinterpret_cast<const char*>(data.data()), data.size());
+        co_await to->write(data);
+    }
+}
+
+net::task<> forward_to_first(net::stream near, std::string* seen) {
+    net::stream far = co_await net::connect(net::endpoint::parse(test_cluster::address_of(1)));
+    co_await net::when_any(copy_and_keep(&near, &far, seen), copy_and_keep(&far, &near, seen));
+}
+
+net::task<> eavesdrop(net::loop* here, std::string* seen) {
+    net::listener door(*here, net::endpoint::any_v4(7000));
+    co_await net::serve(door, [seen](net::stream near) { return forward_to_first(std::move(near), seen); });
+}
+
+/// Returns the bytes between node 1 and node 2, and between node 1 and a client, while both get a write.
+[[nodiscard]] std::string traffic_with(const security_options& security) {
+    std::string seen;
+    test_cluster lab;
+    test_node& one = lab.add(test_cluster::options(1));
+    test_node& two = lab.add(test_cluster::options(2, {test_cluster::address_of(3)}));
+    one.on_start = &accept_client_reads;
+    one.options.security = two.options.security = security;
+    lab.cut_link(1, 2);
+    lab.world.add_node([&seen](net::sim::node& self) { return eavesdrop(&self.here(), &seen); });
+    client_options options = sim_client::lab_options({test_cluster::address_of(3)});
+    options.security = security;
+    sim_client reader(lab.world, one.types, options);
+    lab.world.run_for(30s);
+    one->open<crdt::or_set<std::string>>("account of ann").update([](auto cards) {
+        cards.add("card 0000 1111");
+    });
+    lab.world.run_for(1s);
+    BOOST_TEST(two->open<crdt::or_set<std::string>>("account of ann")->contains("card 0000 1111"));
+    BOOST_TEST(reader->open<crdt::or_set<std::string>>("account of ann")->contains("card 0000 1111"));
+    return seen;
 }
 
 struct watching_cluster : test_cluster {
@@ -73,6 +116,15 @@ struct watching_cluster : test_cluster {
 };
 
 } // namespace
+
+BOOST_AUTO_TEST_CASE(an_eavesdropper_sees_neither_keys_nor_values) {
+    const std::string usual = traffic_with({});
+    const std::string readable = traffic_with({.encryption = link_encryption::off});
+    for (const char* const text : {"account of ann", "card 0000 1111"}) {
+        BOOST_TEST(!usual.contains(text), text);
+        BOOST_TEST(readable.contains(text), text);
+    }
+}
 
 BOOST_FIXTURE_TEST_CASE(the_secret_changes_without_a_restart, watching_cluster) {
     const digest256 old_root = at(1)->status().convergence.root;

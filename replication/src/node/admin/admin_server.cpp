@@ -10,6 +10,7 @@
 #include "node/list_keeper.hpp"
 #include "node/node_impl.hpp"
 #include "node/service_host.hpp"
+#include "telemetry/utf8.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -152,7 +153,8 @@ void admin_call::print_members() {
                                list.is_member ? "" : ", which lacks the asked node"));
     for (const members_status::member& each : list.members) {
         const bool is_voter = std::ranges::count(list.voters, each.node) > 0;
-        out_.add(fmt::format("node {} at {}: {}{}\n", each.node, each.address, link_to(each.node),
+        out_.add(fmt::format("node {} at {}: {}{}\n", each.node, without_controls(each.address),
+                             link_to(each.node),
                              each.node == list.leader ? ", leads the list"
                              : is_voter               ? ", votes on the list"
                                                       : ""));
@@ -175,10 +177,10 @@ void admin_call::print_guests(bool has_details) {
     const member_list& known = services_.core().others().members();
     for (const crdt::replica_id& each : has_details ? known.guests() : std::vector<crdt::replica_id>()) {
         const session* const link = services_.core().sessions().find(each.node);
-        const std::string& address = known.rows().at(each.node).address;
+        const std::string address = without_controls(known.rows().at(each.node).address);
         out_.add(fmt::format("guest {}{}: {}\n", each.node, address.empty() ? "" : " at " + address,
                              each == node_.self() ? "asked"
-                             : link != nullptr    ? "linked, " + link->peer().software
+                             : link != nullptr    ? "linked, " + without_controls(link->peer().software)
                                                   : "absent"));
     }
 }

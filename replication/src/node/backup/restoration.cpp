@@ -9,6 +9,7 @@
 
 #include "node/backup/shard_export.hpp"
 #include "storage/file_io.hpp"
+#include "storage/shortage.hpp"
 #include "transport/protocol_host.hpp"
 
 #include <fmt/format.h>
@@ -33,7 +34,7 @@ constexpr std::uint64_t restore_window_batches = 16;
 
 [[nodiscard]] net::task<std::vector<std::string>> list_if_present(std::string directory) {
     try {
-        co_return co_await net::list_directory(directory);
+        co_return co_await patient::list_directory(directory);
     } catch (const std::system_error& e) {
         if (e.code() != std::errc::no_such_file_or_directory) {
             throw;
@@ -96,7 +97,7 @@ net::task<> restoration::prepare() {
     if (path_.empty()) {
         co_return;
     }
-    net::file opened = co_await net::file::open(path_);
+    net::file opened = co_await patient::open(path_);
     const backup_head head = co_await read_backup_head(opened);
     if (!marker.empty() && head.id() != backup_) {
         throw_error(errc::invalid_options,
@@ -115,8 +116,8 @@ net::task<> restoration::prepare() {
     file_ = std::make_shared<const net::file>(std::move(opened));
     if (!directories_.empty()) {
         const std::string path = marker_path(pending_marker);
-        const net::file created = co_await net::file::open(path, write_or_create);
-        co_await net::sync_directory(directories_.front());
+        const net::file created = co_await patient::open(path, write_or_create);
+        co_await patient::sync_directory(directories_.front());
     }
 }
 
@@ -128,7 +129,7 @@ net::task<std::string> restoration::find_marker() {
         });
         if (marker != names.end()) {
             // An earlier process may have ended before the name was durable.
-            co_await net::sync_directory(directory);
+            co_await patient::sync_directory(directory);
             co_return *marker;
         }
         if (!path_.empty() && std::ranges::any_of(names, is_data_file)) {
@@ -359,8 +360,8 @@ net::task<> restoration::run() {
     if (!directories_.empty()) {
         const std::string pending = marker_path(pending_marker);
         const std::string complete = marker_path(complete_marker);
-        co_await net::rename_file(pending, complete);
-        co_await net::sync_directory(directories_.front());
+        co_await patient::rename_file(pending, complete);
+        co_await patient::sync_directory(directories_.front());
     }
     stage_ = stage::complete;
     has_ended_.set();

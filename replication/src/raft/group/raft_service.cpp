@@ -24,6 +24,7 @@
 #include "raft/raft_component.hpp"
 #include "storage/file_io.hpp"
 #include "storage/length_file.hpp"
+#include "storage/shortage.hpp"
 
 #include <fmt/format.h>
 
@@ -43,7 +44,7 @@ constexpr const char* stopped_reason = "the Raft service of this node has stoppe
 
 [[nodiscard]] net::task<> create_subfolder(std::string parent, std::string folder) {
     try {
-        co_await net::create_directory(folder);
+        co_await patient::create_directory(folder);
     } catch (const std::system_error& e) {
         if (e.code() == std::errc::no_such_file_or_directory) {
             co_return; // lock_directory() has the better message
@@ -52,7 +53,7 @@ constexpr const char* stopped_reason = "the Raft service of this node has stoppe
             throw;
         }
     }
-    co_await net::sync_directory(parent);
+    co_await patient::sync_directory(parent);
 }
 
 [[nodiscard]] std::uint64_t new_disk_id(net::loop& here) {
@@ -60,8 +61,8 @@ constexpr const char* stopped_reason = "the Raft service of this node has stoppe
 }
 
 [[gnu::cold]] [[nodiscard]] net::task<> create_mark(std::string folder, std::string path) {
-    const net::file mark = co_await net::file::open(std::move(path), write_or_create);
-    co_await net::sync_directory(std::move(folder));
+    const net::file mark = co_await patient::open(std::move(path), write_or_create);
+    co_await patient::sync_directory(std::move(folder));
 }
 
 /// Reads the directory, and sets the id of this member. Sets the data aside and takes a new id if the data is damaged,
@@ -98,7 +99,7 @@ open_directory(service_context* with, std::string doubt, std::string_view aside)
         co_await create_mark(folder, trace);
         doubt = fmt::format("{} is missing or empty, although {} shows that it was in use", folder, use_mark);
     } else if (doubt.empty() && !content.journal.length) {
-        co_await replace_length(folder, no_records);
+        co_await patient::retry([&] { return replace_length(folder, no_records); });
         content.journal.length = no_records;
     } else if (!disk && !content.groups.empty() && !with->former_disk) {
         with->loop.log(
@@ -111,7 +112,7 @@ open_directory(service_context* with, std::string doubt, std::string_view aside)
         // The new id is written before the files are renamed: a node without its old data must not vote as the old
         // member.
         disk = new_disk_id(with->loop);
-        co_await write_disk_id(folder, *disk);
+        co_await patient::retry([&] { return write_disk_id(folder, *disk); });
     }
     if (!doubt.empty()) {
         with->loop.log(
@@ -121,7 +122,7 @@ open_directory(service_context* with, std::string doubt, std::string_view aside)
                         folder, aside, doubt),
             {{"reason", doubt}});
         co_await set_aside(folder, aside, *disk % 1'000'000);
-        co_await replace_length(folder, no_records);
+        co_await patient::retry([&] { return replace_length(folder, no_records); });
         content = co_await read_directory(folder);
     }
     if (!parent.empty() && !was_used) {
@@ -276,7 +277,7 @@ net::task<> raft_service::run_groups() {
     }
     std::optional<net::file> lock;
     if (!context_->options.directory.empty()) {
-        lock = co_await lock_directory(context_->options.directory);
+        lock = co_await patient::lock_directory(context_->options.directory);
     }
     std::string doubt;
     const auto is_discarded = [](const auto& each) {
@@ -296,7 +297,7 @@ net::task<> raft_service::run_groups() {
     if (!context_->options.directory.empty()) {
         for (const auto& [id, each] : groups_) {
             if (each->is_discarded()) {
-                co_await mark_discarded(context_->options.directory, id);
+                co_await patient::retry([&] { return mark_discarded(context_->options.directory, id); });
             }
         }
         const std::string_view aside = is_overruled ? contradicted_prefix : damaged_prefix;

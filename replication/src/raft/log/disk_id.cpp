@@ -4,6 +4,7 @@
 #include <phoenix/net/file.hpp>
 
 #include "storage/file_io.hpp"
+#include "storage/shortage.hpp"
 
 #include <cstddef>
 #include <system_error>
@@ -29,7 +30,7 @@ constexpr std::size_t id_bytes = 24;
 [[nodiscard]] net::task<std::vector<std::byte>> read_content(std::string path) {
     std::vector<std::byte> content(id_bytes + 1);
     try {
-        const net::file from = co_await net::file::open(std::move(path));
+        const net::file from = co_await patient::open(std::move(path));
         const std::size_t found = co_await read_with_retry(from, 0, content);
         content.resize(found);
     } catch (const std::system_error& e) {
@@ -48,7 +49,7 @@ constexpr std::size_t id_bytes = 24;
         crdt::byte_reader in(content);
         const std::uint64_t id = in.read_fixed64();
         const std::uint64_t origin = in.read_fixed64();
-        const net::file file = co_await net::file::open(path);
+        const net::file file = co_await patient::open(path);
         if (in.read_fixed64() == checksum(id, origin) && file.has_origin(origin) != is_copy) {
             co_return id;
         }
@@ -60,7 +61,7 @@ constexpr std::size_t id_bytes = 24;
 
 net::task<std::optional<std::uint64_t>> read_disk_id(std::string folder) {
     // An earlier process may have ended before the name of the file was durable.
-    co_await net::sync_directory(folder);
+    co_await patient::sync_directory(folder);
     co_return co_await read_id_file(path_in(folder), false);
 }
 

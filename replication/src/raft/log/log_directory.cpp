@@ -8,6 +8,7 @@
 #include "raft/log/record_file.hpp"
 #include "raft/log/snapshot_stream.hpp"
 #include "storage/length_file.hpp"
+#include "storage/shortage.hpp"
 
 #include <fmt/format.h>
 
@@ -112,7 +113,7 @@ remove_discarded(std::string folder, std::vector<group_file>* files) {
     };
     for (const group_file& each : *files) {
         if (is_void(each)) {
-            co_await net::remove_file(each.path_in(folder));
+            co_await patient::remove_file(each.path_in(folder));
         }
     }
     std::erase_if(*files, is_void);
@@ -124,7 +125,7 @@ remove_discarded(std::string folder, std::vector<group_file>* files) {
                                                                     std::string* reading) {
     directory_content found;
     std::uint64_t first_record = 1;
-    const std::vector<std::string> names = co_await net::list_directory(folder);
+    const std::vector<std::string> names = co_await patient::list_directory(folder);
     for (const std::string& name : names) {
         if (const std::optional<group_file> file = group_file::parse(name)) {
             found.files.push_back(*file);
@@ -135,7 +136,7 @@ remove_discarded(std::string folder, std::vector<group_file>* files) {
         } else if (name.starts_with(damaged_prefix)) {
             found.has_damaged_files = true;
         } else if (name.ends_with(unfinished_ending)) {
-            co_await net::remove_file(folder + "/" + name);
+            co_await patient::remove_file(folder + "/" + name);
         }
     }
     // The order matters: a snapshot says where its group's log begins, each segment continues the one before, and the
@@ -232,14 +233,14 @@ net::task<> write_promise(std::string folder, std::uint64_t group, configuration
 
 [[gnu::cold]] net::task<> set_aside(std::string folder, std::string_view reason, std::uint64_t number) {
     const std::string prefix = fmt::format("{}/{}{}-", folder, reason, number);
-    const std::vector<std::string> names = co_await net::list_directory(folder);
+    const std::vector<std::string> names = co_await patient::list_directory(folder);
     for (const std::string& name : names) {
         if (is_segment_name(name) || group_file::parse(name) || name == checkpoint_name ||
             name == length_name) {
-            co_await net::rename_file(folder + "/" + name, prefix + name);
+            co_await patient::rename_file(folder + "/" + name, prefix + name);
         }
     }
-    co_await net::sync_directory(std::move(folder));
+    co_await patient::sync_directory(std::move(folder));
 }
 
 net::task<bool> has_contradicted_files(std::string folder) {

@@ -7,6 +7,7 @@
 
 #include "storage/block_file.hpp"
 #include "storage/file_io.hpp"
+#include "storage/shortage.hpp"
 
 #include <fmt/format.h>
 
@@ -41,7 +42,7 @@ record open_record(std::span<const std::byte> bytes, std::uint64_t number) {
 }
 
 net::task<file_records> file_records::open(std::string path) {
-    net::file file = co_await net::file::open(std::move(path));
+    net::file file = co_await patient::open(std::move(path));
     const std::uint64_t size = co_await file.size();
     co_return file_records(std::move(file), size);
 }

@@ -7,6 +7,7 @@
 #include "shard/persistence/snapshot.hpp"
 #include "storage/file_io.hpp"
 #include "storage/length_file.hpp"
+#include "storage/shortage.hpp"
 
 #include <fmt/format.h>
 
@@ -56,7 +57,7 @@ constexpr std::size_t manifest_block_bytes = 4096;
     if (!has_file) {
         co_return found;
     }
-    const net::file file = co_await net::file::open(path);
+    const net::file file = co_await patient::open(path);
     const std::uint64_t size = co_await file.size();
     std::vector<std::byte> content(size);
     co_await read_with_retry(file, 0, content);
@@ -227,7 +228,7 @@ std::vector<std::byte> manifest::encode() const {
 [[gnu::cold]] net::task<manifest> read_manifest(std::string directory) {
     // A running node writes its first manifest before any further snapshot, so the manifest is looked up last.
     const std::optional<snapshot_head> ordinary = co_await find_snapshot(directory);
-    const std::vector<std::string> files = co_await net::list_directory(directory);
+    const std::vector<std::string> files = co_await patient::list_directory(directory);
     const std::optional<journal_length> length = co_await read_length(directory);
     const std::string own_path = fmt::format("{}/{}", directory, manifest_name);
     manifest found = co_await read_manifest_file(own_path);

@@ -8,6 +8,7 @@
 
 #include "base/any_limits.hpp"
 #include "storage/file_io.hpp"
+#include "storage/shortage.hpp"
 
 #include <fmt/format.h>
 
@@ -306,17 +307,17 @@ void recovery::restore_members(restored_copy& copy, const codec::members& page) 
 }
 
 [[gnu::cold]] net::task<> recovery::mark_damage() {
-    const net::file mark = co_await net::file::open(damage_mark(directory_), write_or_create);
+    const net::file mark = co_await patient::open(damage_mark(directory_), write_or_create);
     // The factors were lost with the manifest. Once a later one has them again, the mark above no longer covers the
     // keyspaces with factor 1.
     for (const auto& each : found_.shards) {
         const shard_id& id = each.first;
         if (stored_.is_lost && id.is_placed() && found_.marked_spaces.insert(id.keyspace).second) {
             const std::string path = keyspace_damage_mark(directory_, id.keyspace);
-            const net::file own = co_await net::file::open(path, write_or_create);
+            const net::file own = co_await patient::open(path, write_or_create);
         }
     }
-    co_await net::sync_directory(directory_);
+    co_await patient::sync_directory(directory_);
 }
 
 void recovery::expect_own(const journal_owner& before) const {

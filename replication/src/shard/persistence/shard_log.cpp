@@ -18,6 +18,7 @@
 #include "shard/persistence/recovery.hpp"
 #include "storage/bundle.hpp"
 #include "storage/file_io.hpp"
+#include "storage/shortage.hpp"
 
 #include <fmt/format.h>
 
@@ -150,7 +151,7 @@ void shard_log::drop(const persistence& shard, std::function<void()> dropped) {
 }
 
 [[gnu::cold]] net::task<> shard_log::recover(bool has_peers, copy_factory create_copy) {
-    lock_ = co_await lock_directory(directory_);
+    lock_ = co_await patient::lock_directory(directory_);
     const auto open_shard = [&](const shard_id& id, std::string name) {
         if (id.is_placed()) {
             create_copy(id, std::move(name));

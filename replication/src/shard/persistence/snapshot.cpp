@@ -14,6 +14,7 @@
 #include "shard/transfer/transfer_source.hpp"
 #include "shard/transfer/transfer_target.hpp"
 #include "storage/file_io.hpp"
+#include "storage/shortage.hpp"
 
 #include <fmt/format.h>
 
@@ -147,7 +148,7 @@ net::task<> renew_snapshot_head(std::string path, snapshot_head head) {
 net::task<std::optional<snapshot_head>> read_snapshot_head(std::string path) {
     std::vector<std::byte> encoded(snapshot_head_bytes);
     try {
-        const net::file file = co_await net::file::open(std::move(path));
+        const net::file file = co_await patient::open(std::move(path));
         const std::size_t taken = co_await file.read_at(0, encoded);
         encoded.resize(taken);
     } catch (const std::system_error& e) {
@@ -277,7 +278,7 @@ private:
 } // namespace
 
 net::task<bool> visit_frames(std::string path, snapshot_head head, frame_visitor visit, on_damage reaction) {
-    const net::file file = co_await net::file::open(std::move(path));
+    const net::file file = co_await patient::open(std::move(path));
     block_reader items(file, snapshot_head_bytes, snapshot_head_bytes + head.bytes, head.id, reaction);
     bool are_valid = true;
     while (are_valid || reaction == on_damage::skip) {

@@ -51,6 +51,12 @@ struct disk_plan {
     /// Misdirection: a write goes to other sectors of its file, or to another file.
     std::uint32_t misdirect_rate = 0;
 
+    /// With the probability `shortage_rate`, an operation begins a shortage of any kind, for up to `shortage`.
+    std::uint32_t shortage_rate = 0;
+    nanoseconds shortage = std::chrono::seconds(1);
+    /// If true, a full disk cannot overwrite data or use preallocated space either, as on btrfs.
+    bool is_copy_on_write = false;
+
     /// Returns a random plan. Most kinds of fault are enabled in half of the plans. A quarter of the plans limit the
     /// capacity. Independently, a quarter of the plans corrupt data. Set `corrupt_rate` and `misdirect_rate` to 0 if a
     /// program need not detect damage.

@@ -196,6 +196,8 @@ struct disk_statistics {
     std::uint64_t misdirections = 0;
     /// Operations that failed because the disk was full.
     std::uint64_t full = 0;
+    /// Operations that failed during a shortage.
+    std::uint64_t shortages = 0;
 
     /// Sectors whose new data was dropped by a failed synchronization. Later synchronizations do not write this data.
     std::uint64_t dropped_sectors = 0;
@@ -212,7 +214,7 @@ struct disk_statistics {
 
     [[nodiscard]] std::uint64_t faults() const noexcept {
         return stalls + interruptions + read_errors + write_errors + sync_errors + name_errors + corruptions +
-               misdirections + full;
+               misdirections + full + shortages;
     }
 
     /// Describes the faults since the snapshot `before`, as in "sync errors: 1, dropped sectors: 3"; empty if none.
@@ -232,6 +234,7 @@ inline disk_statistics& disk_statistics::operator+=(const disk_statistics& other
     corruptions += other.corruptions;
     misdirections += other.misdirections;
     full += other.full;
+    shortages += other.shortages;
     dropped_sectors += other.dropped_sectors;
     kept_sectors += other.kept_sectors;
     lost_sectors += other.lost_sectors;
@@ -241,6 +244,21 @@ inline disk_statistics& disk_statistics::operator+=(const disk_statistics& other
     lost_names += other.lost_names;
     return *this;
 }
+
+/// A time during which the files of a machine lack something, because other programs have used it up.
+struct shortage {
+    enum class kind : std::uint8_t {
+        descriptors, ///< EMFILE from each call that opens a file or a directory
+        space, ///< ENOSPC from each call that changes or syncs something; a failed sync drops data, as after EIO
+        quota, ///< the same, with EDQUOT
+    };
+
+    kind what = kind::space;
+    /// Counted from the first call that fails. If it is zero, only that call fails.
+    nanoseconds time{0};
+    /// The number of calls that would be affected, but still succeed before the shortage begins.
+    std::uint64_t spared_calls = 0;
+};
 
 // --- Damage to files.
 
@@ -350,6 +368,8 @@ public:
     /// Throws std::system_error(errc::invalid_options).
     void change_disk(const node& who, const disk_plan& options);
     void stall_disk(const node& who, nanoseconds time);
+    /// Replaces any earlier shortage of this machine. calm() ends it.
+    void cause_shortage(const node& who, const shortage& lack);
 
     /// Returns the files in a directory and below it, sorted by their names; none if there is no such directory.
     [[nodiscard]] std::vector<stored_file> list_files(const node& who, const std::string& directory = "/");
