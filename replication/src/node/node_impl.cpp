@@ -56,14 +56,10 @@ namespace {
     return options;
 }
 
-[[nodiscard]] repair_keys repair_keys_of(const std::string& cluster, const std::string& secret) {
-    return {repair_key_of(cluster, secret), repair_key_of(cluster, client_key_of(secret))};
-}
-
 [[nodiscard]] shard_options shard_options_of(const node_options& options,
-                                             std::shared_ptr<const repair_keys> keys) {
+                                             std::shared_ptr<const digest256> repair_key) {
     return {options.cluster,
-            std::move(keys),
+            std::move(repair_key),
             options.memory_max,
             memory_shares_of(options).objects_share,
             options.clients.client_bytes_max,
@@ -87,7 +83,7 @@ namespace {
 
 [[gnu::cold]] node_impl::node_impl(net::loop& owner, type_registry types, const node_options& options)
     : loop_(owner), cluster_(validated(options).cluster),
-      repair_keys_(std::make_shared<repair_keys>(repair_keys_of(options.cluster, options.secret))),
+      repair_key_(std::make_shared<digest256>(repair_key_of(options.cluster, options.secret))),
       zone_(options.zone.empty() ? 0 : crdt::bytes_hash(options.zone) | 1U), types_(std::move(types)),
       list_(options.id), members_(list_, options.tuning.delta.frames, options.tuning.delta.acks.nodes_max,
                                   [this] { members_changed(); }),
@@ -102,10 +98,10 @@ namespace {
                                              options.directory, durability_options_of(options))),
       rpc_(std::make_shared<rpc_service>(owner, options.id, options.tuning.delta.frames)),
       shard_({owner, types_, members_, clocks_, *rpc_.service(), work_, *this, log_.get()},
-             first_identity(owner, options), shard_options_of(options, repair_keys_)),
+             first_identity(owner, options), shard_options_of(options, repair_key_)),
       placed_({owner, types_, list_, clocks_, shard_, work_, log_.get(),
                options.tuning.keyspaces.log_bytes_max, std::bind_front(&restoration::may_open, &restore_)},
-              shard_options_of(options, repair_keys_)),
+              shard_options_of(options, repair_key_)),
       restore_({owner, shard_, placed_, backups_, list_.formats(), log_.get(), work_}, options),
       shard_defaults_(shard_settings_of(options)),
       mesh_(owner, handshake_of(options, types_, self()), session_options_of(options), *this),
@@ -846,13 +842,13 @@ node_status node_impl::status(status_scope scope) const {
 }
 
 void node_impl::secret_changed(const std::string& preferred) {
-    *repair_keys_ = repair_keys_of(cluster_, preferred);
+    *repair_key_ = repair_key_of(cluster_, preferred);
 }
 
 shard_settings node_impl::shard_settings_of(const node_options& options) {
     return {.loop = &loop_,
             .types = types_,
-            .shard = shard_options_of(options, repair_keys_),
+            .shard = shard_options_of(options, repair_key_),
             .members = &list_,
             .clocks = &clocks_,
             .census = &shard_.census(),
@@ -911,7 +907,7 @@ net::task<result<transfer_status>> node_impl::request_full_sync(node_id peer) {
 
 void node_impl::set_memory_shares(const node_options& options) {
     memory_ = memory_shares_of(options);
-    shard_.set_memory_shares(shard_options_of(options, repair_keys_));
+    shard_.set_memory_shares(shard_options_of(options, repair_key_));
     if (log_) {
         log_->set_backlog_max(memory_.journal.share);
     }

@@ -346,7 +346,7 @@ private:
 
     net::loop& loop_;
     const std::string cluster_;
-    const std::shared_ptr<repair_keys> repair_keys_;
+    const std::shared_ptr<digest256> repair_key_;
     /// See codec::member_zone::id.
     const std::uint64_t zone_;
     /// True if the disk had members or changes of an earlier process in a cluster.

@@ -23,7 +23,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
       id_(options.id), name_(options.name), objects_(given.types, self, options.store),
       delta_(objects_, members_.list(), options.delta),
       repair_(loop_, objects_, delta_.acks(), delta_.history(), given.calls, options.repair,
-              options.delta.frames, options.keys, options.client_bytes_max / 2),
+              options.delta.frames, options.repair_key, options.client_bytes_max / 2),
       durable_(objects_.self(), guard(), options.delta.frames), tokens_(loop_, delta_, options.cluster),
       life_(loop_, delta_.acks(), *this, options.life),
       gc_({loop_, ticked_, objects_, delta_, barriers_, members_, options.memory_max, options.objects_share,

@@ -41,7 +41,8 @@ namespace phoenix::replication::detail {
 /// The fields have the meanings of those in node_options.
 struct shard_options {
     std::string cluster;
-    std::shared_ptr<const repair_keys> keys;
+    /// The key with which all replicas hash their objects. It changes with the node's secret.
+    std::shared_ptr<const digest256> repair_key;
     std::size_t memory_max;
     std::size_t objects_share;
     std::size_t client_bytes_max;

@@ -399,6 +399,9 @@ net::task<> journal::write() {
 }
 
 net::task<> journal::write_queue() {
+    if (is_short() && file_) [[unlikely]] {
+        co_await file_->rewind();
+    }
     // Records that are appended during this call are left for the next call, after the sync.
     const std::uint64_t until = last();
     while (!queue_.empty() && written_ < until) {
@@ -571,9 +574,6 @@ void journal::end_shortage() {
     unsynced_bytes_ = 0;
     unsynced_since_ = net::no_deadline;
     written_ = durable_;
-    if (file_) {
-        file_->rewind();
-    }
     // Only a sync shows that the shortage has ended.
     wanted_ = last();
 }

@@ -150,8 +150,10 @@ public:
     /// must be durable before any space can be freed.
     void use_reserve(bool may) noexcept { segments_.use_reserve(may); }
 
-    /// True if all unwritten records fit into the reserved segment.
-    [[nodiscard]] bool fits_reserve() const noexcept { return segments_.fits_reserve(queued_bytes_); }
+    /// True if the unwritten records need a segment that cannot be allocated, since the reserved one is too small.
+    [[nodiscard]] bool exceeds_reserve() const noexcept {
+        return segments_.is_full() && !segments_.fits_reserve(queued_bytes_);
+    }
 
     /// Drops all records that were not written yet, and continues in a new segment. `why` is logged.
     void interrupt(const std::string& why);

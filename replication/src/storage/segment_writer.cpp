@@ -57,11 +57,13 @@ net::task<> segment_writer::synchronize() {
     durable_size_ = size_;
 }
 
-void segment_writer::rewind() noexcept {
+net::task<> segment_writer::rewind() {
     size_ = durable_size_;
     // The buffer may no longer begin with the incomplete block, so the rest of this file uses the page cache.
     direct_.reset();
     buffer_.reset();
+    // A descriptor is of no use after a failed sync.
+    file_ = co_await open_same_file(file_.path(), file_.origin());
 }
 
 void segment_writer::advance(std::span<const std::byte> written) noexcept {

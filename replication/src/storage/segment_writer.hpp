@@ -47,8 +47,9 @@ public:
     /// Makes all appended bytes durable.
     [[nodiscard]] net::task<> synchronize();
 
-    /// Goes back to the end of the durable bytes, so that the later ones can be appended again.
-    void rewind() noexcept;
+    /// Goes back to the end of the durable bytes, so that the later ones can be appended again. It may be called
+    /// again if it fails.
+    [[nodiscard]] net::task<> rewind();
 
 private:
     static constexpr std::size_t block_bytes = 4096;

@@ -77,10 +77,14 @@ void frame_recorder::add(codec::recording_note note, const codec::received_frame
         }
         return;
     }
-    const codec::frame redacted = note.is_redacted ? codec::redact(frame) : codec::frame();
+    codec::frame changed = note.is_redacted ? codec::redact(frame) : codec::frame();
+    if (changed.empty() && frame.header().crc == 0 && frame.kind() != codec::frame_kind::packed) {
+        // An encrypted link needs no checksums, but the file does.
+        changed = codec::frame::of(frame.kind(), frame.on(), frame.payload(), codec::recording_limits);
+    }
     append_gap();
     append(encoded.bytes());
-    append(note.is_redacted ? redacted.bytes() : frame.bytes());
+    append(changed.empty() ? frame.bytes() : changed.bytes());
 }
 
 void frame_recorder::append(std::span<const std::byte> bytes) {

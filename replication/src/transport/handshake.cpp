@@ -207,7 +207,6 @@ handshake::reaction handshake::take_proof(const codec::frame& frame) {
     expected_ = expected::welcome;
     if (!secret_.empty()) {
         peer_.secret_digest = repair_key_of(options_.cluster, secret_);
-        peer_.has_client_key = side_ == side::acceptor && is_client_key(secret_);
     }
     const std::uint64_t highest = peer_.is_admin_client() ? 0 : highest_incarnation_of_(peer_.replica.node);
     // A peer with an outdated incarnation is refused only while it is loading its state (and so sends 0 as its time).
@@ -293,7 +292,8 @@ void handshake::check_formats(const codec::welcome& theirs) {
     const bool is_established = theirs.terms.has(codec::admission_terms::is_established);
     const std::string why = is_established ? find_mismatch(remote, local) : find_mismatch(local, remote);
     if (!why.empty()) {
-        mismatch_ = is_established ? why : "";
+        // A client could otherwise keep this node loading.
+        mismatch_ = is_established && !peer_.is_admin_client() ? why : "";
         throw handshake_refused(close_reason::incompatible, why);
     }
 }

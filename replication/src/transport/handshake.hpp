@@ -118,7 +118,6 @@ struct session_peer {
     std::uint64_t moved_session = 0;
     /// The repair_key_of() the secret or the client key that both sides have proved; nothing if they use none.
     std::optional<digest256> secret_digest = {};
-    bool has_client_key = false;
 
     [[nodiscard]] bool is_admin_client() const noexcept { return codec::is_admin_client(replica.node); }
 };

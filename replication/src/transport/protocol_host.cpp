@@ -39,7 +39,7 @@ constexpr net::nanoseconds retry_pause = std::chrono::seconds(1);
             [&with] { return with.round_trip(); },
             [&with](codec::frame_kind kind) { return with.queued_bulk_bytes(kind); },
             peer.formats,
-            peer.has_client_key};
+            peer.replica.node == codec::client_node ? peer.secret_digest : std::nullopt};
 }
 
 } // namespace

@@ -10,7 +10,6 @@
 
 #include <array>
 #include <chrono>
-#include <functional>
 #include <map>
 #include <string>
 
@@ -85,23 +84,19 @@ private:
         keyspace_operation<words, std::string> add;
     };
 
-    [[nodiscard]] static net::task<> until_ok(std::function<net::task<result<>>()> attempt) {
-        while (!co_await attempt()) {
-            co_await net::sleep_for(100ms);
-        }
-    }
-
-    [[nodiscard]] net::task<result<>> put(std::string word) const {
-        co_return co_await map_of(1).put(word, "");
-    }
-
     [[nodiscard]] net::task<> write_all(std::string word) {
         const parts& own = *parts_.at(1);
-        const call_options durable = consistency_level::one.durable();
+        const call_options durable = consistency_level::local.durable();
         auto object = at(1)->open<words>("words");
-        co_await until_ok([&] { return object.update([&word](auto all) { all.add(word); }, durable); });
-        co_await until_ok([&] { return put(word); });
-        co_await until_ok([&] { return own.space->update(own.add, "words", word, durable); });
+        while (!co_await object.update([&word](auto all) { all.add(word); }, durable)) {
+            co_await net::sleep_for(100ms);
+        }
+        while (!co_await map_of(1).put(word, "")) {
+            co_await net::sleep_for(100ms);
+        }
+        while (!co_await own.space->update(own.add, "words", word, durable)) {
+            co_await net::sleep_for(100ms);
+        }
     }
 
     [[nodiscard]] net::task<std::string> find_all(std::string word) {
@@ -148,7 +143,7 @@ BOOST_AUTO_TEST_CASE(writes_are_refused_during_a_long_shortage) {
             const auto add = [&](auto all) {
                 all.add(word_of(100 + attempts));
             };
-            last = lab.await(1, lab[1]->open<words>("words").update(add, consistency_level::one.durable()));
+            last = lab.await(1, lab[1]->open<words>("words").update(add, consistency_level::local.durable()));
             static_cast<void>(lab.await(1, lab.map_of(1).put(word_of(100 + attempts), "")));
         }
         BOOST_TEST((last.error == errc::storage_full), to_string(last));
@@ -183,15 +178,18 @@ BOOST_AUTO_TEST_CASE(a_node_that_waits_at_its_start_can_be_stopped) {
 BOOST_AUTO_TEST_CASE(a_group_goes_on_while_any_member_has_no_space) {
     small_disks lab(3);
     for (test_node& each : lab.nodes()) {
-        each.options.tuning.raft.log.journal.backlog_bytes_max = 8'000'000;
+        each.options.tuning.raft.log.journal.backlog_bytes_max = 10'000'000;
     }
     lab.write(0);
     for (const test_node& each : lab.nodes()) {
         lab.world.cause_shortage(each.machine(), {.time = 1h});
+        const node_id writer(each.options.id % 3 + 1);
         int confirmed = 0;
         for (int number = 0; number < 300; ++number) {
             confirmed +=
-                lab.await(1, lab.map_of(1).put("key", std::string(50'000, 'x'), call_options(5s))) ? 1 : 0;
+                lab.await(writer, lab.map_of(writer).put("key", std::string(50'000, 'x'), call_options(5s)))
+                    ? 1
+                    : 0;
             lab.world.run_for(50ms);
         }
         BOOST_TEST(confirmed >= 298);

@@ -79,10 +79,11 @@ using byte_string = std::vector<std::byte>;
     }
 }
 
-net::task<> write_large_data(net::loop& here, bool encrypts) {
+template <bool Encrypts>
+net::task<> write_large_data(net::loop& here) {
     auto [near, far] = memory_transport::connect(std::size_t{1} << 30);
-    record_transport sender(std::move(near), near_keys(encrypts), {});
-    record_transport receiver(std::move(far), far_keys(encrypts), {});
+    record_transport sender(std::move(near), near_keys(Encrypts), {});
+    record_transport receiver(std::move(far), far_keys(Encrypts), {});
     byte_string data(3'000'000);
     here.random_bytes(data);
     const std::uint64_t turns = here.statistics().turns;
@@ -186,8 +187,9 @@ BOOST_AUTO_TEST_CASE(records_deliver_their_data_however_they_are_split) {
         for (std::size_t step = 1; step <= all.size(); ++step) {
             BOOST_TEST(delivered(encrypts, all, step) == "green tea");
         }
-        run_simulated([encrypts](net::loop& here) { return write_large_data(here, encrypts); });
     }
+    run_simulated(&write_large_data<true>);
+    run_simulated(&write_large_data<false>);
 }
 
 BOOST_AUTO_TEST_CASE(no_byte_of_an_altered_record_is_delivered) {
@@ -208,11 +210,10 @@ BOOST_AUTO_TEST_CASE(no_byte_of_an_altered_record_is_delivered) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(only_a_frame_in_an_encrypted_record_needs_no_checksum) {
-    byte_string unchecked =
-        joined({codec::frame::of(codec::frame_kind{192}, codec::lane::control, {}).bytes()});
-    std::fill_n(unchecked.begin(), 4, std::byte{0});
-    const auto is_accepted = [&unchecked](bool encrypts) {
+BOOST_AUTO_TEST_CASE(in_an_encrypted_record_only_a_batch_needs_a_checksum) {
+    const auto is_accepted = [](bool encrypts, codec::frame_kind kind) {
+        byte_string unchecked = joined({codec::frame::of(kind, codec::lane_of(kind), {}).bytes()});
+        std::fill_n(unchecked.begin(), 4, std::byte{0});
         auto [near, far] = memory_transport::connect(1024);
         record_transport sender(std::move(near), near_keys(encrypts), {});
         frame_stream frames(std::move(far), {});
@@ -224,8 +225,10 @@ BOOST_AUTO_TEST_CASE(only_a_frame_in_an_encrypted_record_needs_no_checksum) {
             return false;
         }
     };
-    BOOST_TEST(is_accepted(true));
-    BOOST_TEST(!is_accepted(false));
+    BOOST_TEST(is_accepted(true, codec::frame_kind::rpc_request));
+    BOOST_TEST(!is_accepted(false, codec::frame_kind::rpc_request));
+    BOOST_TEST(!is_accepted(true, codec::frame_kind::batch));
+    BOOST_TEST(!is_accepted(true, codec::frame_kind::batch_part));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

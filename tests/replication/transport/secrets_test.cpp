@@ -176,6 +176,7 @@ BOOST_FIXTURE_TEST_CASE(an_unusable_file_changes_nothing, watching_cluster) {
 }
 
 BOOST_FIXTURE_TEST_CASE(a_client_with_a_key_verifies_its_copy, watching_cluster) {
+    give_all(new_secret, old_secret);
     sim_client reader(world, at(1).types, with_key(old_secret));
     reader.catch_up();
     BOOST_TEST(reader->open<crdt::grow_counter>("hits")->value() == 1U);

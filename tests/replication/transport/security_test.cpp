@@ -19,6 +19,7 @@
 #include "transport/handshake.hpp"
 #include "transport/mac.hpp"
 #include "transport/record_transport.hpp"
+#include "transport/secrets.hpp"
 #include "transport/tls_transport.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -443,9 +444,9 @@ BOOST_AUTO_TEST_CASE(a_client_key_admits_only_clients) {
     };
     for (const std::string& secret : {member.options.secret, member.options.secret_fallbacks[0]}) {
         BOOST_TEST(!refusal_of(codec::client_node, secret));
-        BOOST_TEST(!member.state->peer().has_client_key);
+        BOOST_TEST((member.state->peer().secret_digest == repair_key_of("lab", secret)));
         BOOST_TEST(!refusal_of(codec::client_node, client_key_of(secret)));
-        BOOST_TEST(member.state->peer().has_client_key);
+        BOOST_TEST((member.state->peer().secret_digest == repair_key_of("lab", client_key_of(secret))));
         for (const std::uint64_t node :
              {std::uint64_t{1}, codec::admin_node, codec::applicant_node, codec::applicant_node + 1}) {
             BOOST_TEST(!refusal_of(node, secret));

@@ -24,6 +24,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -119,8 +120,8 @@ struct link_peer {
     std::function<std::size_t(codec::frame_kind)> bulk_backlog = {};
     /// The formats of a client. Empty for other peers, which send theirs in `members` frames.
     std::vector<codec::data_format> formats = {};
-    /// True for a client that has a client key in place of the secret.
-    bool has_client_key = false;
+    /// The key with which a client hashes its copy. Empty for other peers, and for a client without a secret.
+    std::optional<std::array<std::byte, 32>> client_repair_key = {};
 
     [[nodiscard]] bool is_admin_client() const noexcept { return codec::is_admin_client(replica.node); }
 

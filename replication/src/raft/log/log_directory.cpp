@@ -244,7 +244,7 @@ net::task<> write_promise(std::string folder, std::uint64_t group, configuration
 }
 
 net::task<bool> has_contradicted_files(std::string folder) {
-    const std::vector<std::string> names = co_await net::list_directory(std::move(folder));
+    const std::vector<std::string> names = co_await patient::list_directory(std::move(folder));
     co_return std::ranges::any_of(
         names, [](const std::string& name) { return name.starts_with(contradicted_prefix); });
 }

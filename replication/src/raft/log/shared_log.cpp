@@ -131,13 +131,15 @@ net::task<> shared_log::run() {
 
 net::task<> shared_log::run_both(net::scope& children, shared_log* self) {
     children.spawn(self->journal_.run());
-    for (;;) {
+    for (bool has_failed = false;;) {
         co_await self->checkpoint_due_.wait();
         const std::string failure = co_await failure_of(self->checkpoint());
-        if (!failure.empty()) {
+        if (!std::exchange(has_failed, !failure.empty()) && has_failed) {
             self->loop_.log(net::log_level::error, raft_component, "raft_checkpoint_failed",
                             "the log of the Raft groups cannot be shortened: " + failure,
                             {{"reason", failure}});
+        }
+        if (has_failed) {
             co_await net::sleep_for(std::chrono::seconds(1));
         }
     }

@@ -556,7 +556,7 @@ net::task<batch_vector> persistence::end_snapshot() {
     delta_.close_batch(loop_.now());
     const batch_vector covered = delta_.covered();
     journal_->use_reserve(true);
-    if (journal_->is_full() && !journal_->fits_reserve()) {
+    if (journal_->exceeds_reserve()) {
         // Avoids a deadlock: the snapshot waits for the journal, but the journal has no space until the snapshot ends.
         journal_->interrupt("the disk is full");
     }

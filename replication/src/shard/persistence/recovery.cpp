@@ -51,7 +51,8 @@ recovery::recovery(net::loop& owner, clock_exchange& clocks, std::string directo
     }
     // A release that is refused changes no file.
     if (const std::optional<snapshot_head> head = stored_.copies.at(0).head) {
-        co_await renew_snapshot_head(snapshot_path(directory_, head->id), *head);
+        co_await patient::retry(
+            [&] { return renew_snapshot_head(snapshot_path(directory_, head->id), *head); });
     }
     const bool was_damaged = co_await exists(damage_mark(directory_));
     if (was_damaged) {

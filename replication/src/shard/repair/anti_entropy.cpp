@@ -61,10 +61,10 @@ constexpr std::uint32_t answer_bytes = 128UL * 1024;
 
 anti_entropy::anti_entropy(net::loop& owner, object_store& objects, ack_exchange& others,
                            const change_history& history, rpc_service& calls, const repair_options& options,
-                           const codec::limits& frames, std::shared_ptr<const repair_keys> keys,
+                           const codec::limits& frames, std::shared_ptr<const digest256> key,
                            std::size_t admin_bytes_max)
-    : objects_(objects), others_(others), options_(options), frames_(frames), keys_(std::move(keys)),
-      key_(keys_->members), full_index_(std::make_shared<shared_index>(owner, objects, key_, options.method)),
+    : objects_(objects), others_(others), options_(options), frames_(frames), wanted_key_(std::move(key)),
+      key_(*wanted_key_), full_index_(std::make_shared<shared_index>(owner, objects, key_, options.method)),
       context_(owner, objects, others.others(), history, calls, limits_of_answers(frames),
                [this] { wake_now(); }),
       admin_states_(admin_bytes_max), serving_merkle_(serve<codec::merkle_request>(merkle_method)),
@@ -244,13 +244,16 @@ std::shared_ptr<shared_index> anti_entropy::index_for(const link_peer& peer) {
             types.push_back(type->id());
         }
     }
-    const digest256& key = peer.has_client_key ? keys_->clients : key_;
+    const digest256& key = peer.client_repair_key ? *peer.client_repair_key : key_;
     std::erase_if(partial_indexes_, [](const auto& each) { return each.second.expired(); });
+    if (partial_indexes_.size() >= partial_indexes_max && !partial_indexes_.contains({key, types})) {
+        types = objects_.types().all() | std::views::transform([](const auto& each) { return each->id(); }) |
+                std::ranges::to<std::vector>();
+    }
     if (const auto found = partial_indexes_.find({key, types}); found != partial_indexes_.end()) {
         return found->second.lock();
     }
-    if ((key == key_ && types.size() == objects_.types().all().size()) ||
-        partial_indexes_.size() >= partial_indexes_max) {
+    if (key == key_ && types.size() == objects_.types().all().size()) {
         return full_index_;
     }
     auto index = std::make_shared<shared_index>(context_.loop, objects_, key, options_.method, types);
@@ -259,15 +262,17 @@ std::shared_ptr<shared_index> anti_entropy::index_for(const link_peer& peer) {
 }
 
 void anti_entropy::follow_key(net::monotonic_time now) {
-    if (key_ == keys_->members) [[likely]] {
+    if (key_ == *wanted_key_) [[likely]] {
         return;
     }
-    // A call that is left open would block the next one on its link.
-    if (is_busy() || std::ranges::any_of(
-                         members_, [this](const auto& each) { return links_.at(each.first)->tasks > 1; })) {
+    // A peer's search would go on in the new index, and a call that is left open would block the next one on its link.
+    const auto is_comparing = [this](const auto& each) {
+        return each.second->comparison().is_open() || links_.at(each.first)->tasks > 1;
+    };
+    if (is_busy() || std::ranges::any_of(members_, is_comparing)) {
         return;
     }
-    key_ = keys_->members;
+    key_ = *wanted_key_;
     full_index_ = std::make_shared<shared_index>(context_.loop, objects_, key_, options_.method);
     digest_.reset();
     context_.is_hashed = false;

@@ -40,7 +40,6 @@
 #include "base/procedure.hpp"
 #include "shard/progress/ack_exchange.hpp"
 #include "shard/repair/peer_repair.hpp"
-#include "shard/repair/repair_keys.hpp"
 #include "shard/repair/repair_link.hpp"
 #include "shard/repair/repair_server.hpp"
 #include "shard/repair/state_index.hpp"
@@ -61,11 +60,11 @@ namespace phoenix::replication {
 class anti_entropy final : public builtin_protocol {
 public:
     /// The first four arguments must outlive the protocol, and `calls` must have the same links. All nodes need the same
-    /// `keys`, which may change. `admin_bytes_max` is the state_budget of the objects that admin clients and clients request. Throws
+    /// `key`, which may change. `admin_bytes_max` is the state_budget of the objects that admin clients and clients request. Throws
     /// errc::invalid_options.
     anti_entropy(net::loop& owner, object_store& objects, ack_exchange& others, const change_history& history,
                  rpc_service& calls, const repair_options& options, const codec::limits& frames,
-                 std::shared_ptr<const repair_keys> keys, std::size_t admin_bytes_max = 0);
+                 std::shared_ptr<const digest256> key, std::size_t admin_bytes_max = 0);
 
     /// Runs the rounds, the checks of memory, and the tasks of all links, until it is cancelled.
     [[nodiscard]] net::task<> run() override;
@@ -203,7 +202,8 @@ private:
     void report_corrupt_objects(net::monotonic_time now);
     [[nodiscard]] std::string describe(field_element key_hash) const;
     /// Returns the index for a link. A client gets one of only the types that it reads, unless there are too many such
-    /// indexes; in that case, the client finds that the scopes differ.
+    /// indexes; in that case, the client finds that the scopes differ. A client with a client key never gets the members'
+    /// index, whose hashes would help it to craft values that hide a difference.
     [[nodiscard]] std::shared_ptr<shared_index> index_for(const link_peer& peer);
     /// Begins a new index if the node's secret has changed, as soon as no comparison with a member is under way.
     void follow_key(net::monotonic_time now);
@@ -214,11 +214,11 @@ private:
     ack_exchange& others_;
     repair_options options_;
     codec::limits frames_;
-    const std::shared_ptr<const repair_keys> keys_;
+    const std::shared_ptr<const digest256> wanted_key_;
     /// The key of `full_index_`.
     digest256 key_;
     std::shared_ptr<shared_index> full_index_;
-    /// The indexes for clients that lack some types or have a client key, by their key and the ids that they cover. The
+    /// The indexes for clients that lack some types or have another key, by their key and the ids that they cover. The
     /// clients' links own them.
     std::map<std::pair<digest256, std::vector<std::uint64_t>>, std::weak_ptr<shared_index>> partial_indexes_;
     repair_context context_;

@@ -12,6 +12,7 @@ constexpr std::size_t recorded_max = 4096;
 } // namespace
 
 void peer_comparison::begin_round(std::uint64_t round) {
+    is_incomparable_ = false;
     round_ = round;
     covered_ = index_.covered();
     earlier_ = std::exchange(differing_, {});

@@ -41,7 +41,13 @@ public:
     void end_search(std::uint64_t round, const key_range& part);
 
     /// Records that the peer hashes its objects differently.
-    void set_incomparable() { set_state(agreement::unknown); }
+    void set_incomparable() {
+        is_incomparable_ = true;
+        set_state(agreement::unknown);
+    }
+
+    /// True from the beginning of a round until neither side searches any more.
+    [[nodiscard]] bool is_open() const noexcept { return round_ != 0 && !compared_ && !is_incomparable_; }
 
     /// False if changes of the object are still in flight between this node and the peer.
     [[nodiscard]] bool is_settled(field_element key_hash) const;
@@ -79,6 +85,7 @@ private:
     std::uint64_t covered_ = 0;
     /// The objects that were compared in the present round; empty until the search has ended.
     std::optional<key_range> compared_;
+    bool is_incomparable_ = false;
     /// Number of differing objects in the present round.
     std::uint64_t found_ = 0;
     differences differing_;

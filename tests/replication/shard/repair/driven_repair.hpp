@@ -34,7 +34,7 @@ class driven_repair {
 public:
     driven_repair(object_store& objects, replicator& machine)
         : calls(loop, objects.self().node, {}), repair(loop, objects, machine.acks(), machine.history(),
-                                                       calls, {}, {}, std::make_shared<repair_keys>()) {
+                                                       calls, {}, {}, std::make_shared<digest256>()) {
         tasks_.spawn(repair.run());
     }
 
