@@ -103,6 +103,8 @@ phoenix_command_test(simulation/causal_late_operation phoenix_sim --scenario cau
 phoenix_command_test(simulation/verdict_stop_after_deletion phoenix_sim --scenario verdict --seeds 230 --timeout 600)
 # A node keeps restarting on a disk that tears each write, and must not forget a closing.
 phoenix_command_test(simulation/verdict_torn_copies phoenix_sim --scenario verdict --seeds 242 --timeout 600)
+# The Raft log fails while the group of the member list is being created.
+phoenix_command_test(simulation/durable_bootstrap_is_interrupted phoenix_sim --scenario durable --seeds 12 --timeout 600)
 phoenix_command_test(simulation/delta_without_faults
   phoenix_sim --scenario delta --no-faults --jobs 2 --seeds ${delta_without_faults})
 if(NOT PHOENIX_SANITIZE)

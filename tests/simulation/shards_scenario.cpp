@@ -66,6 +66,8 @@ struct shard_machine : placed_machine {
     bool may_have_left = false;
     /// The number of checked removals of a lost machine that were refused.
     std::size_t refusals = 0;
+    /// The number of its removals that have found no majority of voters since the faults ended.
+    std::size_t timeouts = 0;
     /// The number of disks that the machine has lost, and the time at which it got the present one.
     std::size_t volume = 0;
     shards_ledger::moment emptied_at = 0;
@@ -299,25 +301,34 @@ private:
     }
 
     [[nodiscard]] static net::task<replication::result<>>
-    remove(shard_machine& own, const shard_machine& other, replication::departure kind) {
+    remove(shard_machine& own, const shard_machine& other, replication::departure kind,
+           replication::removal_mode mode = replication::removal_mode::checked) {
         replication::result<> removed;
         if (replication::member_service* const members = own->admin().members()) {
-            removed = co_await members->remove(other.options.id, kind, 1s);
+            removed = co_await members->remove(other.options.id, kind, 1s, mode);
         } else {
-            removed = co_await own->admin().remove_member(other.options.id, kind, 1s);
+            removed = co_await own->admin().remove_member(other.options.id, kind, 1s, mode);
         }
         own.note(fmt::format("removes node {} ({}): {} {}", other.options.id, static_cast<int>(kind),
                              removed ? "done" : "not done", removed.reason));
         co_return removed;
     }
 
-    /// An operator accepts a loss only after several refusals.
+    /// An operator accepts a loss only after several refusals. If two voters may have lost their data, and nothing else
+    /// helps, the operator forces the removal at one member.
     [[nodiscard]] net::task<> remove_for_good(shard_machine& own, shard_machine& other) {
         using replication::departure;
-        const bool is_checked = other.refusals < 8;
+        const bool is_forced =
+            other.timeouts >= 16 && std::ranges::count_if(cluster_, [](const shard_machine& each) {
+                                        return each.stage == machine_stage::lost || each.volume > 0;
+                                    }) >= 2;
+        other.timeouts = is_forced ? 0 : other.timeouts;
+        const bool is_checked = other.refusals < 8 && !is_forced;
         const auto loss = ledger_.add_loss(other.options.id, is_checked);
         const departure kind = is_checked ? departure::for_good : departure::with_loss;
-        const replication::result<> removed = co_await remove(own, other, kind);
+        const auto mode = is_forced ? replication::removal_mode::forced : replication::removal_mode::checked;
+        const replication::result<> removed = co_await remove(own, other, kind, mode);
+        other.timeouts += world_.is_calm() && removed.reason.contains("by force") ? 1 : 0;
         if (removed.outcome == replication::outcome::rejected) {
             ledger_.cancel_loss(loss);
             other.refusals += removed.reason.contains("may lose") ? 1 : 0;

@@ -109,6 +109,8 @@ std::map<std::string, setter> setters_of(plan& p) {
         {"disk.tail_rate", setter_of(p.disk.tail_rate)},
         {"disk.stall", setter_of(p.disk.stall)},
         {"disk.stall_rate", setter_of(p.disk.stall_rate)},
+        {"disk.shortage", setter_of(p.disk.shortage)},
+        {"disk.shortage_rate", setter_of(p.disk.shortage_rate)},
         {"disk.capacity_bytes", setter_of(p.disk.capacity_bytes)},
         {"disk.interrupt_rate", setter_of(p.disk.interrupt_rate)},
         {"disk.read_error_rate", setter_of(p.disk.read_error_rate)},

@@ -309,8 +309,13 @@ net::task<> group_driver::run_bootstrap(std::shared_ptr<bootstrap_request> reque
     });
     try {
         co_await store_.found();
-    } catch (const std::system_error&) {
-        request->failure = std::current_exception();
+    } catch (const std::system_error& e) {
+        // The caller is another task. It would take this cancellation for its own, and stop the node.
+        request->failure =
+            net::is_canceled(e.code())
+                ? std::make_exception_ptr(std::system_error(
+                      errc::unavailable, "bootstrapping group " + group_.name() + ": it was interrupted"))
+                : std::current_exception();
     }
     request->is_done = true;
     group_.wake();
