@@ -130,10 +130,8 @@ void frame_reader::check_packed(const frame_header& header) {
 received_frame frame_reader::verified(const std::byte* data, const frame_header& header) {
     const std::size_t end = frame_header::size + header.length;
     const std::size_t whole = frame_bytes(header.length);
-    const bool is_verified =
-        verifies_checksums_ || header.kind == frame_kind::batch || header.kind == frame_kind::batch_part;
     const std::uint32_t crc =
-        is_verified ? crc32c({data + sizeof header.crc, end - sizeof header.crc}) : header.crc;
+        verifies_checksums_ ? crc32c({data + sizeof header.crc, end - sizeof header.crc}) : header.crc;
     if (crc != header.crc) [[unlikely]] {
         refuse(errc::bad_checksum, 0,
                fmt::format("checksum {} of a frame of kind {} with {} bytes of payload{}", header.crc,

@@ -95,7 +95,7 @@ class Records:
     def _next_nonce(self) -> bytes:
         period, index = divmod(self.number, RECORDS_A_KEY)
         if index == 0:
-            self.cipher = AESGCM(hmac.digest(self.key, struct.pack("<Q", period), "sha256"))
+            self.cipher = AESGCM(hmac.digest(self.key, struct.pack("<Q", period), "sha256")[:16])
         self.number += 1
         return struct.pack("<Q4x", self.number - 1)
 

@@ -47,7 +47,7 @@ public:
     operator crdt::version_vector() const;
 
     /// Returns 0 for an unknown origin.
-    [[nodiscard]] std::uint64_t at(const crdt::replica_id& origin) const noexcept {
+    [[nodiscard, gnu::always_inline]] std::uint64_t at(const crdt::replica_id& origin) const noexcept {
         // Each batch causes some twenty lookups, most of them in vectors with a few entries.
         if (size() <= few) {
             for (const entry& each : entries_) {

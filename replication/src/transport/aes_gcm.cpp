@@ -3,6 +3,7 @@
 // interface asks its caller for the encrypted counter blocks, and one call of EVP makes all of them.
 #include "transport/aes_gcm.hpp"
 
+#include <phoenix/config.hpp>
 #include <phoenix/replication/error.hpp>
 
 #include <bit>
@@ -20,16 +21,18 @@ static_assert(std::endian::native == std::endian::little, "the nonce begins with
 
 constexpr std::size_t aes_block_bytes = 16;
 constexpr std::size_t short_bytes_max = 2048;
+/// Counter blocks are made in groups of this size, which saves most of the loop's instructions.
+constexpr std::size_t blocks_at_once = 8;
 
-using block = std::array<std::uint64_t, 2>;
+using block [[gnu::vector_size(aes_block_bytes)]] = std::uint64_t;
 /// Element n is the encrypted block with the counter n. Counter 1 masks the tag, and the data begins at counter 2.
-using key_stream = std::array<block, 2 + short_bytes_max / aes_block_bytes>;
+using key_stream = std::array<block, 1 + blocks_at_once + short_bytes_max / aes_block_bytes>;
 using nonce = std::array<unsigned char, 12>;
 using evp_context = std::unique_ptr<EVP_CIPHER_CTX, void (*)(EVP_CIPHER_CTX*)>;
 
 static_assert(key_stream().size() <= 256, "a counter fits into the last byte of its block");
 
-void expect_success(bool succeeded) {
+[[gnu::always_inline]] inline void expect_success(bool succeeded) {
     if (!succeeded) [[unlikely]] {
         throw_error(errc::cryptography_failed, "OpenSSL failed to compute AES-GCM");
     }
@@ -61,11 +64,12 @@ struct aes_gcm::state {
     static void apply_blocks(const unsigned char* in, unsigned char* out, std::size_t count, const void* self,
                              const unsigned char* first_counter) {
         const block* const masks = static_cast<const state*>(self)->find(first_counter);
+#pragma GCC unroll 8
         for (std::size_t index = 0; index < count; ++index) {
             block each;
-            std::memcpy(each.data(), in + index * aes_block_bytes, aes_block_bytes);
-            each = {each[0] ^ masks[index][0], each[1] ^ masks[index][1]};
-            std::memcpy(out + index * aes_block_bytes, each.data(), aes_block_bytes);
+            std::memcpy(&each, in + index * aes_block_bytes, aes_block_bytes);
+            each ^= masks[index];
+            std::memcpy(out + index * aes_block_bytes, &each, aes_block_bytes);
         }
     }
 
@@ -83,8 +87,12 @@ struct aes_gcm::state {
     /// Begins a message with `size` encrypted bytes. `room` must live until the message has its tag.
     void begin_short(std::uint64_t number, std::size_t size, key_stream& room) {
         const std::size_t count = 1 + (size + aes_block_bytes - 1) / aes_block_bytes;
-        for (std::uint64_t counter = 1; counter <= count; ++counter) {
-            room[counter] = {number, counter << 56U};
+        constexpr block step{0, std::uint64_t{1} << 56U};
+        block counter{number, 0};
+        for (std::size_t first = 1; first <= count; first += blocks_at_once) {
+            for (block& each : std::span<block, blocks_at_once>(room.data() + first, blocks_at_once)) {
+                each = counter += step;
+            }
         }
         encrypt_in_place(&room[1], count);
         stream = room.data();
@@ -118,17 +126,20 @@ struct aes_gcm::state {
     const block* stream = nullptr;
 };
 
-aes_gcm::aes_gcm(const digest256& key) : state_(std::make_unique<state>()) {
+aes_gcm::aes_gcm(std::span<const std::byte> key) : state_(std::make_unique<state>()) {
     expect_success(state_->blocks != nullptr && state_->long_messages != nullptr);
     set_key(key);
 }
 
 aes_gcm::~aes_gcm() = default;
 
-void aes_gcm::set_key(const digest256& key) {
-    expect_success(EVP_EncryptInit_ex(state_->blocks.get(), EVP_aes_256_ecb(), nullptr, as_chars(key.data()),
-                                      nullptr) == 1 &&
-                   EVP_EncryptInit_ex(state_->long_messages.get(), EVP_aes_256_gcm(), nullptr,
+void aes_gcm::set_key(std::span<const std::byte> key) {
+    const bool is_long = key.size() == 32;
+    PHOENIX_ASSERT(is_long || key.size() == 16, "a key has 128 or 256 bits", key.size());
+    expect_success(EVP_EncryptInit_ex(state_->blocks.get(), is_long ? EVP_aes_256_ecb() : EVP_aes_128_ecb(),
+                                      nullptr, as_chars(key.data()), nullptr) == 1 &&
+                   EVP_EncryptInit_ex(state_->long_messages.get(),
+                                      is_long ? EVP_aes_256_gcm() : EVP_aes_128_gcm(), nullptr,
                                       as_chars(key.data()), nullptr) == 1);
     // The key of GHASH is the encrypted block of zeros.
     block hash_key{};

@@ -1,4 +1,4 @@
-// AES-256-GCM (NIST SP 800-38D), from OpenSSL. The nonce of a message is its number, followed by four zero bytes.
+// AES-GCM (NIST SP 800-38D), from OpenSSL. The nonce of a message is its number, followed by four zero bytes.
 //
 //   aes_gcm cipher(key);
 //   const aes_gcm::tag tag = cipher.encrypt(7, plain, sealed.data());
@@ -7,8 +7,6 @@
 // Never publish two messages with the same key and number: an observer could then read both, and forge others. All
 // functions throw errc::cryptography_failed. Not thread-safe.
 #pragma once
-
-#include <phoenix/replication/detail/sha256.hpp>
 
 #include <array>
 #include <cstddef>
@@ -23,10 +21,11 @@ public:
     using tag = std::array<std::byte, 16>;
     using tag_view = std::span<const std::byte, sizeof(tag)>;
 
-    explicit aes_gcm(const digest256& key);
+    /// A key has 16 or 32 bytes.
+    explicit aes_gcm(std::span<const std::byte> key);
     ~aes_gcm();
 
-    void set_key(const digest256& key);
+    void set_key(std::span<const std::byte> key);
 
     /// Writes as many bytes to `out` as `plain` has. The two must not overlap.
     [[nodiscard]] tag encrypt(std::uint64_t number, std::span<const std::byte> plain, std::byte* out);

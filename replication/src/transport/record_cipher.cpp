@@ -2,6 +2,7 @@
 
 #include "transport/mac.hpp"
 
+#include <array>
 #include <bit>
 #include <cstring>
 #include <string_view>
@@ -12,15 +13,19 @@ namespace {
 
 static_assert(std::endian::native == std::endian::little, "lengths and periods are copied as numbers");
 
-[[nodiscard]] digest256 key_of_period(const digest256& key, std::uint64_t period) {
-    return hmac_sha256({reinterpret_cast<const char*>(key.data()), key.size()}, "",
-                       std::as_bytes(std::span(&period, 1)));
+[[nodiscard]] std::array<std::byte, 16> key_of_period(const digest256& key, std::uint64_t period) {
+    const digest256 whole = hmac_sha256({reinterpret_cast<const char*>(key.data()), key.size()}, "",
+                                        std::as_bytes(std::span(&period, 1)));
+    std::array<std::byte, 16> made{};
+    std::memcpy(made.data(), whole.data(), made.size());
+    return made;
 }
 
 } // namespace
 
 record_cipher::record_cipher(const digest256& key, bool encrypts)
-    : key_(key), encrypts_(encrypts), cipher_(encrypts ? key_of_period(key, 0) : key) {}
+    : key_(key), encrypts_(encrypts),
+      cipher_(encrypts ? std::span<const std::byte>(key_of_period(key, 0)) : key) {}
 
 aes_gcm& record_cipher::cipher_for(std::uint64_t number) {
     if (const std::uint64_t period = number / records_a_key; period != period_) [[unlikely]] {

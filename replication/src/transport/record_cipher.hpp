@@ -7,6 +7,8 @@
 // Not thread-safe.
 #pragma once
 
+#include <phoenix/replication/detail/sha256.hpp>
+
 #include "transport/aes_gcm.hpp"
 
 #include <cstddef>

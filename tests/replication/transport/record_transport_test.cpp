@@ -105,7 +105,7 @@ net::task<> write_large_data(net::loop& here) {
 }
 
 /// Returns the ciphertext and the tag that OpenSSL's usual interface computes.
-[[nodiscard]] byte_string sealed_by_evp(const digest256& key, std::uint64_t number,
+[[nodiscard]] byte_string sealed_by_evp(std::span<const std::byte> key, std::uint64_t number,
                                         const byte_string& associated, const byte_string& plain) {
     const std::unique_ptr<EVP_CIPHER_CTX, void (*)(EVP_CIPHER_CTX*)> cipher(EVP_CIPHER_CTX_new(),
                                                                             EVP_CIPHER_CTX_free);
@@ -116,7 +116,7 @@ net::task<> write_large_data(net::loop& here) {
     byte_string made(plain.size() + sizeof(aes_gcm::tag));
     auto* const out = reinterpret_cast<unsigned char*>(made.data());
     int size = 0;
-    EVP_EncryptInit_ex(cipher.get(), EVP_aes_256_gcm(), nullptr,
+    EVP_EncryptInit_ex(cipher.get(), key.size() == 32 ? EVP_aes_256_gcm() : EVP_aes_128_gcm(), nullptr,
                        reinterpret_cast<const unsigned char*>(key.data()), nonce.data());
     EVP_EncryptUpdate(cipher.get(), nullptr, &size, reinterpret_cast<const unsigned char*>(associated.data()),
                       static_cast<int>(associated.size()));
@@ -134,11 +134,12 @@ BOOST_AUTO_TEST_CASE(messages_of_all_sizes_have_the_bytes_of_aes_gcm) {
     const auto any_byte = [&] {
         return static_cast<std::byte>(random());
     };
-    digest256 key{};
+    byte_string key(16);
     aes_gcm cipher(key);
     for (std::size_t size = 1; size <= record_transport::data_bytes_max;
          size += size < 2100 ? 1 : 1 + size / 64) {
         if (size % 100 == 0) {
+            key.resize(size % 300 == 0 ? 32 : 16);
             std::ranges::generate(key, any_byte);
             cipher.set_key(key);
         }
@@ -170,9 +171,9 @@ BOOST_AUTO_TEST_CASE(a_key_encrypts_a_limited_number_of_records) {
         const std::uint64_t period = number >> 16U;
         const digest256 expected = hmac_sha256({reinterpret_cast<const char*>(key.data()), key.size()}, "",
                                                std::as_bytes(std::span(&period, 1)));
-        BOOST_TEST(
-            std::ranges::equal(std::span(record).subspan(8), sealed_by_evp(expected, number, {}, data)),
-            number);
+        BOOST_TEST(std::ranges::equal(std::span(record).subspan(8),
+                                      sealed_by_evp(std::span(expected).first(16), number, {}, data)),
+                   number);
         byte_string room(data.size());
         BOOST_TEST(std::ranges::equal(
                        receiving.open(number, record, room.data()).value_or(std::span<std::byte>()), data),
@@ -210,8 +211,9 @@ BOOST_AUTO_TEST_CASE(no_byte_of_an_altered_record_is_delivered) {
     }
 }
 
-BOOST_AUTO_TEST_CASE(in_an_encrypted_record_only_a_batch_needs_a_checksum) {
-    const auto is_accepted = [](bool encrypts, codec::frame_kind kind) {
+BOOST_AUTO_TEST_CASE(only_a_frame_in_an_encrypted_record_needs_no_checksum) {
+    const auto is_accepted = [](bool encrypts) {
+        constexpr auto kind = codec::frame_kind::rpc_request;
         byte_string unchecked = joined({codec::frame::of(kind, codec::lane_of(kind), {}).bytes()});
         std::fill_n(unchecked.begin(), 4, std::byte{0});
         auto [near, far] = memory_transport::connect(1024);
@@ -225,10 +227,8 @@ BOOST_AUTO_TEST_CASE(in_an_encrypted_record_only_a_batch_needs_a_checksum) {
             return false;
         }
     };
-    BOOST_TEST(is_accepted(true, codec::frame_kind::rpc_request));
-    BOOST_TEST(!is_accepted(false, codec::frame_kind::rpc_request));
-    BOOST_TEST(!is_accepted(true, codec::frame_kind::batch));
-    BOOST_TEST(!is_accepted(true, codec::frame_kind::batch_part));
+    BOOST_TEST(is_accepted(true));
+    BOOST_TEST(!is_accepted(false));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -193,11 +193,13 @@ void batch_sender::request_ack_if_due(bool has_room) {
 }
 
 bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch) const {
-    // To save time, new batches are not checked. If one is damaged, the peer refuses it, and a later retry checks it.
-    constexpr net::nanoseconds unchecked_max = std::chrono::seconds(1);
-    const bool is_new = now - batch.arrived <= unchecked_max;
-    if (batch.large != nullptr ? !batch.large->is_damaged() && (is_new || batch.large->are_frames_intact())
-                               : is_new || are_intact(batch.frames, batch.bytes)) {
+    // The peer of an encrypted link verifies no checksums, so only a batch that has just been made or received goes
+    // unchecked. The reader of a large batch checks each piece, and a later retry finds the damage here.
+    const net::nanoseconds age = now - batch.arrived;
+    if (batch.large != nullptr
+            ? !batch.large->is_damaged() &&
+                  (age <= std::chrono::seconds(1) || batch.large->are_frames_intact())
+            : age <= std::chrono::milliseconds(1) || are_intact(batch.frames, batch.bytes)) {
         return false;
     }
     context_.out.log(net::log_level::error, "batch_damaged",

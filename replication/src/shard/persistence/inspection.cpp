@@ -329,6 +329,7 @@ private:
         return "the cluster time";
     }
     codec::frame_reader reader(any_limits());
+    reader.ignore_checksums(); // the record has its own
     std::string text;
     std::size_t objects = 0;
     reader.feed(each.payload, [&](const codec::received_frame& frame) {

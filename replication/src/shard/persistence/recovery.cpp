@@ -233,6 +233,7 @@ void recovery::restore(restored_copy& copy, const record& found) {
         return clocks_.restore(loop_.now(), {time_us, in.read_fixed64()});
     }
     codec::frame_reader reader(any_limits());
+    reader.ignore_checksums(); // the record has its own
     std::vector<codec::frame> frames;
     reader.feed(found.payload, [&](const codec::received_frame& each) { frames.push_back(each.share()); });
     if (frames.empty()) {

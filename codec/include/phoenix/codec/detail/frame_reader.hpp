@@ -53,8 +53,7 @@ public:
     /// Sets the limits for the frames that follow. Only `frame_bytes_max` is used.
     void set_limits(const limits& bounds);
 
-    /// Ignores the checksums of the frames that follow, because a cipher's tag covers their bytes. Batches are still
-    /// verified: they are kept and passed on, and may have been damaged in the sender's memory.
+    /// Ignores the checksums of the frames that follow, because a cipher's tag or another checksum covers their bytes.
     void ignore_checksums() noexcept { verifies_checksums_ = false; }
 
     /// Number of buffered bytes of an incomplete frame.
