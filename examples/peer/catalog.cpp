@@ -77,7 +77,7 @@ public:
     net::task<> talk(net::stream client) {
         net::line_reader lines(client, 1024);
         while (const auto line = co_await lines.next()) {
-            // A request that has begun gets its reply, even after SIGTERM: unlike write(), enqueue() is never cancelled.
+            // A request that has begun gets its reply even after SIGTERM, since enqueue() is never cancelled.
             net::event stopping;
             const std::string reply = co_await net::shielded(answer(*line), stopping);
             client.enqueue(std::as_bytes(std::span(reply)));

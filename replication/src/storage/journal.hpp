@@ -12,13 +12,13 @@
 // Appending thus neither changes the size of a file nor allocates disk space.
 //
 // During a shortage of space, quota or descriptors, records wait in memory, and has_room() returns false. On btrfs or
-// NFS, even a write or a sync within a segment can meet one. So the journal keeps all records until they are durable, and
-// then writes them again.
+// NFS, even a write or a sync within a segment can meet one. So the journal keeps all records until they are durable,
+// and then writes them again.
 //
-// If too many records wait, the journal is interrupted: it drops them, and continues in a new segment. Any other failure
-// of a write or a sync also interrupts the journal, and drops all records that are not durable. The failed segment is
-// never reused, since the kernel may have lost data. After an interruption, users must append the dropped data again, or
-// write a snapshot.
+// If too many records wait, the journal is interrupted: it drops them, and continues in a new segment. Any other
+// failure of a write or a sync also interrupts the journal, and drops all records that are not durable. The failed
+// segment is never reused, since the kernel may have lost data. After an interruption, users must append the dropped
+// data again, or write a snapshot.
 //
 // The journal records its durable length in a file of its own (length_file.hpp): after the first sync of each segment,
 // once it has been idle for a sync interval, and in finish(). No caller of until_durable() waits for that.
@@ -142,8 +142,8 @@ public:
     /// The size of the records that are not written yet.
     [[nodiscard]] std::size_t backlog_bytes() const noexcept { return queued_bytes_; }
 
-    /// True while a shortage keeps records from being written; also if no segment can be allocated, and no suitable one is
-    /// free apart from the reserved segment.
+    /// True while a shortage keeps records from being written; also if no segment can be allocated, and no suitable one
+    /// is free apart from the reserved segment.
     [[nodiscard]] bool is_full() const noexcept { return is_short() || segments_.is_full(); }
 
     /// Sets whether the reserved segment may be used. While the disk is full, this segment is kept for records that
@@ -259,8 +259,8 @@ private:
 
     std::deque<chunk> queue_;
     std::size_t queued_bytes_ = 0;
-    /// The chunks that have left the queue, and are not durable yet; and the memory that they take. They all belong to the
-    /// current segment.
+    /// The chunks that have left the queue, and are not durable yet; and the memory that they take. They all belong to
+    /// the current segment.
     std::vector<chunk> unsynced_;
     std::size_t unsynced_bytes_ = 0;
     /// The last pause between two attempts to write; zero unless there is a shortage.

@@ -1,5 +1,5 @@
-// OpenSSL has two interfaces to GCM, which give the same bytes. EVP has the fastest loops, but looks up 17 parameters by
-// name for each message, which takes 2,000 instructions. So a short message goes through CRYPTO_gcm128 instead. That
+// OpenSSL has two interfaces to GCM, which give the same bytes. EVP has the fastest loops, but looks up 17 parameters
+// by name for each message, which takes 2,000 instructions. So a short message goes through CRYPTO_gcm128 instead. That
 // interface asks its caller for the encrypted counter blocks, and one call of EVP makes all of them.
 #include "transport/aes_gcm.hpp"
 

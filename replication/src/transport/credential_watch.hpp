@@ -3,8 +3,9 @@
 // - reads the watched files, and replaces the credentials if they have changed;
 // - closes each link whose peer would now be refused, because its secret is gone, or because its certificate is
 //   revoked, untrusted or expired;
-// - closes one link that uses an earlier certificate of this node or an earlier secret, so that the link is opened again
-//   with the present one. The next link follows only after that peer is back, so a bad file costs at most one link;
+// - closes one link that uses an earlier certificate of this node or an earlier secret, so that the link is opened
+//   again with the present one. The next link follows only after that peer is back, so a bad file costs at most one
+//   link;
 // - warns if this node's own certificate is unusable, or will soon be.
 //
 // Use only on the loop's thread.

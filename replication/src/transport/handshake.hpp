@@ -239,8 +239,8 @@ private:
     expected expected_ = expected::hello;
     codec::frame hello_;
     codec::frame their_hello_;
-    /// The secret that this side authenticates with. An acceptor uses the same secret as the dialer. It is a copy, since
-    /// the node's secrets may change during a handshake.
+    /// The secret that this side authenticates with. An acceptor uses the same secret as the dialer. It is a copy,
+    /// since the node's secrets may change during a handshake.
     std::string secret_;
     std::uint64_t their_time_us_ = 0;
     std::uint64_t movable_session_ = 0;

@@ -1,5 +1,5 @@
-// The secrets of a cluster: their text in a file, and the keys that are derived from them. client_key_of() is declared in
-// options.hpp.
+// The secrets of a cluster: their text in a file, and the keys that are derived from them. client_key_of() is declared
+// in options.hpp.
 #pragma once
 
 #include <phoenix/replication/detail/sha256.hpp>

@@ -462,6 +462,31 @@ BOOST_AUTO_TEST_CASE(a_client_key_admits_only_clients) {
     });
 }
 
+BOOST_AUTO_TEST_CASE(a_client_cannot_claim_that_the_cluster_has_other_formats) {
+    const auto mismatch_after = [](node_id peer) {
+        shaking_side dialer(1);
+        dialer.options.self.node = peer;
+        const handshake_options members = shaking_side(2).options;
+        handshake::moment at;
+        at.formats = [] {
+            return std::vector{
+                codec::data_format{"type flags", 1, "flag{on:bool}", codec::format_stage::used}};
+        };
+        handshake member(handshake::side::acceptor, members, at, [](node_id) -> std::uint64_t { return 0; });
+        static_cast<void>(member.receive(dialer.start().hello()));
+        BOOST_TEST_REQUIRE(!dialer.take({member.hello()}));
+        static_cast<void>(member.receive(dialer.answers.at(0)));
+        codec::welcome claim;
+        claim.window_bytes = claim.frames.frame_bytes_max;
+        claim.terms.flags = codec::admission_terms::is_established;
+        claim.formats = {{"type flags", 1, "flag{count:int32}", codec::format_stage::used}};
+        BOOST_CHECK_THROW(static_cast<void>(member.receive(codec::encode(claim))), handshake_refused);
+        return member.mismatch();
+    };
+    BOOST_TEST(mismatch_after(1) != "");
+    BOOST_TEST(mismatch_after(node_id(codec::client_node)) == "");
+}
+
 BOOST_AUTO_TEST_CASE(a_relay_with_the_certificates_of_both_nodes_cannot_pass_on_a_proof_of_the_secret) {
     tls_lab here;
     const test_node& one = here.add(here.certified(1, tls_mode::preferred));

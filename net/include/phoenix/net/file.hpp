@@ -134,8 +134,9 @@ public:
     /// Truncates the file to `bytes`, or extends it with zeros that take no disk space yet.
     [[nodiscard]] task<> resize(std::uint64_t bytes);
 
-    /// Allocates `bytes` bytes of disk space, starting at `offset`, so that writes there cannot fail with ENOSPC.
-    /// Extends the file to the end of this range. Throws EOPNOTSUPP if the file system cannot do this.
+    /// Allocates `bytes` bytes of disk space, starting at `offset`, so that writes there cannot fail with ENOSPC,
+    /// unless the file system copies on write. Extends the file to the end of this range. Throws EOPNOTSUPP if the file
+    /// system cannot do this.
     ///
     /// After ENOSPC, the file may be longer than before and may keep part of the space (as on ext4). Use resize() to
     /// free that space.

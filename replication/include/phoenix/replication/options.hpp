@@ -125,9 +125,9 @@ struct security_options {
     /// a certified peer that has no secret. This lets a cluster give up its secret, or adopt one, node by node.
     bool is_secret_optional = false;
     link_encryption encryption = link_encryption::required;
-    /// A node reads this file each second, if one is named. It has one secret on each line: node_options::secret, and then
-    /// the fallbacks. A change takes effect, and closes the links whose secret is gone. After an error, which is logged,
-    /// the present secrets stay.
+    /// A node reads this file each second, if one is named. It has one secret on each line: node_options::secret, and
+    /// then the fallbacks. A change takes effect, and closes the links whose secret is gone. After an error, which is
+    /// logged, the present secrets stay.
     std::string watched_secret_file = {};
 
     /// Throws errc::invalid_options with the name of the invalid field, as a part of the struct `owner`. Does not parse
@@ -135,8 +135,8 @@ struct security_options {
     void validate(const char* owner = "node_options") const;
 };
 
-/// Returns a key that a client can use in place of `secret`. Its holder can be neither a member nor an admin client, and
-/// cannot find the secret.
+/// Returns a key that a client can use in place of `secret`. Its holder can be neither a member nor an admin client,
+/// and cannot find the secret.
 [[nodiscard]] std::string client_key_of(std::string_view secret);
 
 /// Returns the URI that the certificate of a node needs: "phoenix://CLUSTER/node/ID". It ends in "/guest" for all

@@ -60,8 +60,8 @@ namespace phoenix::replication {
 class anti_entropy final : public builtin_protocol {
 public:
     /// The first four arguments must outlive the protocol, and `calls` must have the same links. All nodes need the same
-    /// `key`, which may change. `admin_bytes_max` is the state_budget of the objects that admin clients and clients request. Throws
-    /// errc::invalid_options.
+    /// `key`, which may change. `admin_bytes_max` is the state_budget of the objects that admin clients and clients
+    /// request. Throws errc::invalid_options.
     anti_entropy(net::loop& owner, object_store& objects, ack_exchange& others, const change_history& history,
                  rpc_service& calls, const repair_options& options, const codec::limits& frames,
                  std::shared_ptr<const digest256> key, std::size_t admin_bytes_max = 0);
@@ -202,8 +202,8 @@ private:
     void report_corrupt_objects(net::monotonic_time now);
     [[nodiscard]] std::string describe(field_element key_hash) const;
     /// Returns the index for a link. A client gets one of only the types that it reads, unless there are too many such
-    /// indexes; in that case, the client finds that the scopes differ. A client with a client key never gets the members'
-    /// index, whose hashes would help it to craft values that hide a difference.
+    /// indexes; in that case, the client finds that the scopes differ. A client with a client key never gets the
+    /// members' index, whose hashes would help it to craft values that hide a difference.
     [[nodiscard]] std::shared_ptr<shared_index> index_for(const link_peer& peer);
     /// Begins a new index if the node's secret has changed, as soon as no comparison with a member is under way.
     void follow_key(net::monotonic_time now);

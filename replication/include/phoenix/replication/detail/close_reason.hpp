@@ -33,7 +33,7 @@ enum class close_reason : std::uint16_t {
     too_slow,           ///< the peer missed a deadline, or left too many frames unread
     cut,                ///< an operator has cut the link to this peer
     unprotected =
-        13, ///< one side requires TLS, a secret, encryption or authenticated frames, and the other side does not use that
+        13, ///< one side requires TLS, a secret, encryption or authenticated frames, and the other lacks it
     tls_failed,             ///< the TLS handshake has failed, or a certificate is no longer accepted
     wrong_certificate,      ///< a certificate is not for the cluster and the node id that its holder claims
     altered,                ///< bytes were changed, dropped, repeated or reordered on their way
