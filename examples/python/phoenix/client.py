@@ -28,6 +28,16 @@ def parse_address(text):
     return host.strip("[]"), int(port)
 
 
+def clean_client_key(secret: bytes) -> bytes:
+    """Removes the white space and the byte order mark of its file from a client key. Other secrets stay unchanged."""
+    key = secret.removeprefix(b"\xef\xbb\xbf").strip()
+    if not key.startswith(b"phoenix-client-"):
+        return secret
+    if len(key) != 79:
+        raise ValueError(f"expected a client key of 79 characters, found {len(key)}")
+    return key
+
+
 class Client:
     """Reads and changes objects of the given `types`, through one of the members at `addresses`.
 
@@ -43,7 +53,7 @@ class Client:
         self.addresses = [parse_address(each) for each in ([addresses] if isinstance(addresses, str) else addresses)]
         if not self.addresses:
             raise ValueError("expected the address of a member, found none")
-        self.settings = cluster, to_bytes(secret), list(types), tree_only
+        self.settings = cluster, clean_client_key(to_bytes(secret)), list(types), tree_only
         self.timeout = timeout
         self.session = None  # linked to the first of the addresses
         self._connect()

@@ -201,8 +201,11 @@ handshake::reaction handshake::take_proof(const codec::frame& frame) {
     if (!accept_mac(theirs.mac)) {
         throw handshake_refused(
             close_reason::wrong_proof,
-            fmt::format("{} does not accept the secret that {} used: give all nodes the same secret",
-                        describe(options_.self.node), describe(peer_.replica.node)));
+            fmt::format("{} does not accept the secret that {} used: {}", describe(options_.self.node),
+                        describe(peer_.replica.node),
+                        peer_.replica.node == codec::client_node
+                            ? "give the client the key that `phoenix-admin client-key` prints"
+                            : "give all nodes the same secret"));
     }
     expected_ = expected::welcome;
     if (!secret_.empty()) {

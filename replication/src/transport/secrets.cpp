@@ -1,5 +1,6 @@
 #include "transport/secrets.hpp"
 
+#include <phoenix/replication/error.hpp>
 #include <phoenix/replication/options.hpp>
 
 #include "transport/mac.hpp"
@@ -14,11 +15,13 @@ namespace phoenix::replication {
 namespace {
 
 constexpr std::string_view client_key_prefix = "phoenix-client-";
+/// Some editors begin a file with it.
+constexpr std::string_view byte_order_mark = "\xef\xbb\xbf";
 constexpr std::size_t secret_bytes_max = 4096;
 constexpr std::size_t secrets_max = secret_fallbacks_max + 1;
 
 [[nodiscard]] std::string_view trimmed(std::string_view line) {
-    constexpr std::string_view white = " \t\r\v\f";
+    constexpr std::string_view white = " \t\r\n\v\f";
     const std::size_t first = line.find_first_not_of(white);
     return first == std::string_view::npos ? std::string_view()
                                            : line.substr(first, line.find_last_not_of(white) - first + 1);
@@ -34,9 +37,7 @@ constexpr std::size_t secrets_max = secret_fallbacks_max + 1;
 } // namespace
 
 std::vector<std::string> parse_secrets(std::string_view text) {
-    // Some editors begin a file with a byte order mark.
-    constexpr std::string_view mark = "\xef\xbb\xbf";
-    text.remove_prefix(text.starts_with(mark) ? mark.size() : 0);
+    text.remove_prefix(text.starts_with(byte_order_mark) ? byte_order_mark.size() : 0);
     if (text.starts_with("\xff\xfe") || text.starts_with("\xfe\xff")) {
         throw std::runtime_error("expected UTF-8, found UTF-16: save the file as UTF-8");
     }
@@ -78,8 +79,22 @@ std::string client_key_of(std::string_view secret) {
 }
 
 bool is_client_key(std::string_view secret) noexcept {
-    return secret.starts_with(client_key_prefix) &&
-           secret.size() == client_key_prefix.size() + 2 * sizeof(digest256);
+    return secret.starts_with(client_key_prefix);
+}
+
+std::string clean_client_key(std::string_view text) {
+    const std::string_view key =
+        trimmed(text.substr(text.starts_with(byte_order_mark) ? byte_order_mark.size() : 0));
+    if (!is_client_key(key)) {
+        return std::string(text);
+    }
+    if (const std::size_t expected = client_key_prefix.size() + 2 * sizeof(digest256);
+        key.size() != expected) {
+        throw_error(errc::invalid_options,
+                    fmt::format("client_options: expected a client key of {} characters, found {}", expected,
+                                key.size()));
+    }
+    return std::string(key);
 }
 
 digest256 repair_key_of(std::string_view cluster, std::string_view secret) {

@@ -18,8 +18,12 @@ inline constexpr std::size_t secret_file_bytes_max = 128UL * 1024;
 /// skipped. Throws std::runtime_error, whose message never contains a secret.
 [[nodiscard]] std::vector<std::string> parse_secrets(std::string_view text);
 
-/// Returns true if `secret` has the form of client_key_of().
+/// Returns true if `secret` begins like a result of client_key_of().
 [[nodiscard]] bool is_client_key(std::string_view secret) noexcept;
+
+/// Returns the client key in a text, without the white space and the byte order mark of its file. Returns any other
+/// secret unchanged. Throws errc::invalid_options if the key is incomplete.
+[[nodiscard]] std::string clean_client_key(std::string_view text);
 
 /// Returns the key of the hashes that compare objects, for a secret or a client key.
 [[nodiscard]] digest256 repair_key_of(std::string_view cluster, std::string_view secret);

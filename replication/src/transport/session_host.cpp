@@ -208,16 +208,21 @@ std::optional<handshake_refused> session_host::admit(session& added, const link_
     // This may be the node that failed before it named itself. If not, that node is listed again at its next attempt.
     state_.refusals.erase(0);
     ++state_.counters.sessions;
-    state_.loop.log(added.peer().is_admin_client() ? net::log_level::debug : net::log_level::info,
-                    session_component, "link_up",
-                    describe_session(added) +
-                        (added.side() == handshake::side::dialer ? ", dialled" : ", accepted"),
-                    {{"node", state_.who.self.node},
-                     {"peer", peer.node},
-                     {"incarnation", peer.incarnation},
-                     {"address", added.address()},
-                     {"relay", added.relay()},
-                     {"dialled", added.side() == handshake::side::dialer}});
+    // An operator must be able to tell when the last client without encryption has gone.
+    const link_protection protection = added.connection().protection();
+    const bool is_readable =
+        protection == link_protection::none || protection == link_protection::authenticated;
+    state_.loop.log(
+        added.peer().is_admin_client() && !is_readable ? net::log_level::debug : net::log_level::info,
+        session_component, "link_up",
+        describe_session(added) + (added.side() == handshake::side::dialer ? ", dialled" : ", accepted") +
+            (is_readable ? ", not encrypted" : ""),
+        {{"node", state_.who.self.node},
+         {"peer", peer.node},
+         {"incarnation", peer.incarnation},
+         {"address", added.address()},
+         {"relay", added.relay()},
+         {"dialled", added.side() == handshake::side::dialer}});
     return std::nullopt;
 }
 

@@ -71,6 +71,7 @@ net::task<> eavesdrop(net::loop* here, std::string* seen) {
     lab.world.run_for(1s);
     BOOST_TEST(two->open<crdt::or_set<std::string>>("account of ann")->contains("card 0000 1111"));
     BOOST_TEST(reader->open<crdt::or_set<std::string>>("account of ann")->contains("card 0000 1111"));
+    BOOST_TEST(one.has_said("not encrypted") == (security.encryption == link_encryption::off));
     return seen;
 }
 
@@ -182,6 +183,19 @@ BOOST_FIXTURE_TEST_CASE(a_client_with_a_key_verifies_its_copy, watching_cluster)
     BOOST_TEST(reader->open<crdt::grow_counter>("hits")->value() == 1U);
     BOOST_TEST(reader.repair() == 0U);
     BOOST_TEST(!reader.said.contains("cannot be compared"));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_client_key_may_come_straight_from_its_file, watching_cluster) {
+    client_options options = with_key(old_secret);
+    options.secret = "\xef\xbb\xbf" + options.secret + " \r\n";
+    sim_client reader(world, at(1).types, options);
+    reader.catch_up();
+    BOOST_TEST(reader.repair() == 0U);
+
+    options.secret.resize(70);
+    BOOST_CHECK_EXCEPTION(
+        client(reader.machine().here(), at(1).types, options), std::system_error,
+        [](const auto& e) { return std::string_view(e.what()).contains("a client key of 79 characters"); });
 }
 
 BOOST_AUTO_TEST_SUITE_END()

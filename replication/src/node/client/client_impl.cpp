@@ -44,7 +44,7 @@ void set_client_level(codec::client_write& message, consistency_level wanted) {
 
 handshake_options handshake_of(const client_options& options, const type_registry& types) {
     node_options as_node{.cluster = options.cluster,
-                         .secret = options.secret,
+                         .secret = clean_client_key(options.secret),
                          .software = "phoenix client",
                          .security = options.security};
     as_node.tuning.session = options.tuning.session;
@@ -367,7 +367,7 @@ net::task<> client_impl::compare() {
             [this](const auto& request) { return ask_member<codec::object_copies>(objects_method, request); },
         .frame_bytes_max = frames_.frame_bytes_max,
         .changed = [this] { copy_changed(); }};
-    copy_repair repair(copy_, repair_key_of(options_.cluster, options_.secret), options_.repair,
+    copy_repair repair(copy_, repair_key_of(identity_.cluster, identity_.secret), options_.repair,
                        link_->peer().capabilities.types, member);
     repair_ = &repair;
     const scope_exit at_end([this] { status_.repaired += std::exchange(repair_, nullptr)->replaced(); });
