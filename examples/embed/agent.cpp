@@ -137,6 +137,7 @@ net::task<> partition(server* one, server* three) {
 
 net::task<> restart(server* one, server* three) {
     std::cout << "Node 3 restarts." << std::endl;
+    co_await three->node.caught_up(); // a slow disk can take longer than a call's timeout
     const auto settings = co_await three->worker.settings.read();
     std::cout << "  node 3 reads: region " << settings.value_or_throw().region << std::endl;
     co_await show(three);

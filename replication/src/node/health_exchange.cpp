@@ -353,7 +353,7 @@ private:
         } else if ((status.durability && !status.durability->accepts_changes) ||
                    services_.groups().is_disk_full()) {
             report.disk = disk_health::full;
-            found.text = "cannot save its data: its disk is full, or has failed";
+            found.text = "cannot save its data: its disk is full or has failed, or it lacks file descriptors";
         } else if (age > healthy_unsynced_age_max) {
             report.disk = disk_health::behind;
             found.level = age > default_timeout ? health_level::down : health_level::degraded;
