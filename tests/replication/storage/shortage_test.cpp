@@ -138,15 +138,16 @@ BOOST_AUTO_TEST_CASE(writes_are_refused_during_a_long_shortage) {
         lab.write(0);
         lab.world.cause_shortage(lab.machine(1), {.what = what, .time = 10min});
         int attempts = 0;
-        result<> last;
-        for (; attempts < 20 && last.error != errc::storage_full; ++attempts) {
+        std::error_code last;
+        for (; attempts < 20 && last != errc::storage_full; ++attempts) {
             const auto add = [&](auto all) {
                 all.add(word_of(100 + attempts));
             };
-            last = lab.await(1, lab[1]->open<words>("words").update(add, consistency_level::local.durable()));
+            last = lab.await(1, lab[1]->open<words>("words").update(add, consistency_level::local.durable()))
+                       .error;
             static_cast<void>(lab.await(1, lab.map_of(1).put(word_of(100 + attempts), "")));
         }
-        BOOST_TEST((last.error == errc::storage_full), to_string(last));
+        BOOST_TEST((last == errc::storage_full), last.message());
         lab.world.run_for(10min);
         lab.write(1);
         lab.expect_saved(2);
