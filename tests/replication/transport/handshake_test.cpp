@@ -2,6 +2,7 @@
 #include <phoenix/codec/detail/messages.hpp>
 
 #include "transport/handshake.hpp"
+#include "transport/mac.hpp"
 
 #include <boost/test/unit_test.hpp>
 
