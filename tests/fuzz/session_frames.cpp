@@ -24,6 +24,7 @@
 #include "hearsay.hpp"
 #include "shard/replicator/replicator.hpp"
 #include "transport/handshake.hpp"
+#include "transport/mac.hpp"
 
 #include <algorithm>
 #include <array>

@@ -29,6 +29,7 @@ codec::hello hello_of_a_stranger() {
     mine.node = 99;
     mine.incarnation = 1;
     mine.nonce.fill(std::byte{7});
+    mine.features = codec::hello_feature::encryption;
     return mine;
 }
 

@@ -299,6 +299,7 @@ BOOST_AUTO_TEST_CASE(unknown_versions_are_refused) {
     future.wire_max = codec::wire_version_max + 2;
     future.cluster = options.cluster;
     future.node = future.incarnation = 1;
+    future.features = codec::hello_feature::encryption;
     handshake first(handshake::side::acceptor, options, moment_of(2), nothing_known);
     BOOST_TEST((why_refused(first, codec::encode(future)) == close_reason::wire_version));
     // A peer is accepted if it also supports a version that this node knows.

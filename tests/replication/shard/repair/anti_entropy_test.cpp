@@ -142,7 +142,7 @@ struct requesting_lab {
         bench.settle();
         node.link_up(bench.now(), bench.replica(1));
         node.receive(bench.now(), codec::encode(codec::state_digest{.round = 1}));
-        state_index names(bench.objects(1), {});
+        state_index names(bench.objects(1), driven_repair::key);
         const std::uint64_t name = names.key_hash_of(type, "basket").value();
         node.receive(bench.now(), codec::encode(codec::object_offer{{name}}));
         request = codec::decode<codec::rpc_request>(node.tick(bench.now()).frames.back().frame, {}).id;

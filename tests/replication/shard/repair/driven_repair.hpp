@@ -34,7 +34,7 @@ class driven_repair {
 public:
     driven_repair(object_store& objects, replicator& machine)
         : calls(loop, objects.self().node, {}), repair(loop, objects, machine.acks(), machine.history(),
-                                                       calls, {}, {}, std::make_shared<digest256>()) {
+                                                       calls, {}, {}, std::make_shared<digest256>(key)) {
         tasks_.spawn(repair.run());
     }
 
@@ -62,6 +62,7 @@ public:
         return out;
     }
 
+    static constexpr digest256 key{};
     static constexpr link_id link{1};
     net::loop loop;
     rpc_service calls;

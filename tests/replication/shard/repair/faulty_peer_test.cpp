@@ -126,7 +126,7 @@ BOOST_AUTO_TEST_CASE(a_node_survives_random_replies_to_its_own_calls) {
     for (int attempt = 0; attempt < 100; ++attempt) {
         driven_repair node(bench.objects(0), bench.machine(0));
         node.link_up(bench.now(), bench.replica(1));
-        const std::uint64_t scope = state_index(bench.objects(1), {}).find_scope();
+        const std::uint64_t scope = state_index(bench.objects(1), driven_repair::key).find_scope();
         node.receive(bench.now(), codec::encode(codec::state_digest{.round = 1, .scope = scope}));
         for (protocol_output out = node.tick(bench.now());
              out.failed.empty() && !out.frames.empty() &&
