@@ -11,4 +11,10 @@ replica_id replica_renaming::operator()(const replica_id& replica) const noexcep
     return found != incarnations.end() ? replica_id{replica.node, found->second} : replica;
 }
 
+std::uint64_t replica_renaming::moved(std::uint64_t wall_us) const noexcept {
+    // No clock has produced a time that the shift would take out of range.
+    std::uint64_t result = 0;
+    return wall_us == 0 || __builtin_add_overflow(wall_us, time_shift_us, &result) ? wall_us : result;
+}
+
 } // namespace phoenix::crdt::detail

@@ -1,6 +1,7 @@
 #include <phoenix/crdt/resettable_counter.hpp>
 
 #include <phoenix/crdt/detail/replica_totals.hpp>
+#include <phoenix/crdt/detail/writer_facts.hpp>
 
 #include <fmt/format.h>
 
@@ -32,6 +33,13 @@ namespace {
 /// Its receiver may lack the write that made the entry, and would go on counting the removed shares.
 [[nodiscard]] std::span<const dot> removals_of(const counter_entry& entry) noexcept {
     return entry.is_sum() ? std::span(*entry.names) : std::span(&entry.share, entry.is_floor() ? 1U : 0U);
+}
+
+/// True if some floors may belong to a mask (expiring.hpp). A write must not carry out the removal for which they
+/// stand.
+[[nodiscard]] bool has_masked_floors() noexcept {
+    const detail::writer_facts* const facts = detail::writer_facts::current();
+    return facts != nullptr && facts->is_masked;
 }
 
 [[nodiscard]] std::string amounts_text(const counter_amounts& amounts) {
@@ -161,7 +169,14 @@ auto resettable_counter_store::plan_fold(const dot_vector& ended) const noexcept
             sum < 0 ? counter_amounts{0, amount} : counter_amounts{amount, 0}};
 }
 
+bool resettable_counter_store::is_masked(const entry& each, const detail::fold_pass& pass) noexcept {
+    return pass.mask->contains(pass.context->expand(each.under));
+}
+
 bool resettable_counter_store::needs_fold(const detail::fold_pass& pass) const noexcept {
+    if (pass.mask != nullptr) {
+        return std::ranges::any_of(inner_, [&](const entry& each) { return is_masked(each, pass); });
+    }
     return pass.ended != nullptr ? plan_fold(*pass.ended).is_needed : has_floor_for(pass.here);
 }
 
@@ -277,8 +292,10 @@ bool resettable_counter_store::editor::try_add(std::int64_t amount) {
     }
     const replica_id writer = here();
     if (mine_.inner_.size() > (old != nullptr ? 1U : 0U) && mine_.has_floor_for(writer)) [[unlikely]] {
-        absorb_floors();
-        old = mine_.find_share(edit_.here());
+        if (!has_masked_floors()) {
+            absorb_floors();
+            old = mine_.find_share(edit_.here());
+        }
     }
     const compact_dot minted = edit_.mint();
     counter_entry next{{writer, minted.counter()}};
@@ -357,9 +374,11 @@ void resettable_counter_store::editor::reset() {
         });
     };
     // This writer has no share left, so its own floors can go, too.
+    const bool drops_floors = !has_masked_floors();
     for (const entry& each : before) {
-        if (each.value.is_sum() ? has_anchor(each.value)
-                                : each.value.is_floor() && each.value.share.replica == writer) {
+        if (each.value.is_sum()
+                ? has_anchor(each.value)
+                : drops_floors && each.value.is_floor() && each.value.share.replica == writer) {
             erase_with_names(each);
         }
     }
@@ -368,7 +387,29 @@ void resettable_counter_store::editor::reset() {
 void resettable_counter_store::editor::fold(detail::fold_pass& pass) {
     if (pass.counters_left > 0) {
         --pass.counters_left;
-        pass.ended != nullptr ? fold_ended(*pass.ended) : absorb_floors();
+        pass.mask != nullptr    ? renew_masked_floors(pass)
+        : pass.ended != nullptr ? fold_ended(*pass.ended)
+                                : absorb_floors();
+    }
+}
+
+void resettable_counter_store::editor::renew_masked_floors(const detail::fold_pass& pass) {
+    const replica_id writer = here();
+    const auto before = mine_.inner_;
+    const auto is_needed = [&](const counter_entry& floor) {
+        return floor.share.replica != writer || std::ranges::any_of(before, [&](const entry& each) {
+                   return each.value.is_share() && each.value.birth() == floor.birth();
+               });
+    };
+    for (const entry& each : before) {
+        if (is_masked(each, pass) && is_needed(each.value)) {
+            insert(edit_.mint(), each.value);
+        }
+    }
+    for (const entry& each : before) {
+        if (is_masked(each, pass)) {
+            erase(each.under);
+        }
     }
 }
 

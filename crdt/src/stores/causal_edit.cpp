@@ -1,6 +1,7 @@
 #include <phoenix/crdt/detail/causal_edit.hpp>
 
 #include <phoenix/crdt/detail/dot_index.hpp>
+#include <phoenix/crdt/error.hpp>
 
 namespace phoenix::crdt::detail {
 
@@ -16,6 +17,16 @@ void causal_edit::prepare_removal(std::span<const compact_dot> dots) {
     delta.removed.make_room(dots.size());
     for (const compact_dot each : dots) {
         static_cast<void>(in_delta(each));
+    }
+}
+
+void causal_edit::expect_other(const void* map) const {
+    for (const open_entry* each = open_; each != nullptr; each = each->outer_) {
+        if (each->map_ == map) {
+            throw_error(errc::invalid_operation,
+                        "changing a map inside the update() of one of its keys: make the change "
+                        "before or after that call");
+        }
     }
 }
 

@@ -2,7 +2,10 @@
 
 #include <phoenix/replication/detail/identity.hpp>
 
+#include "cluster/clock_rules.hpp"
 #include "cluster/lifting.hpp"
+
+#include <fmt/format.h>
 
 #include <algorithm>
 
@@ -41,7 +44,27 @@ bool is_ban_of_copy(const session_peer& peer, std::uint64_t first) noexcept {
     return is_same_copy(first, known) && known <= peer.receiver_ban;
 }
 
+void early_writes::expect_loaded() const {
+    if (!shard_.life().has_data()) {
+        throw_error(
+            errc::not_ready,
+            fmt::format("editing a value that node {} does not have: the node is still loading, so the value "
+                        "may exist elsewhere: await node::caught_up() first, or use set() or put()",
+                        shard_.self().node));
+    }
+}
+
+bool early_writes::has_only_private_writes() const {
+    return shard_.delta().others().known_nodes() == 0 &&
+           std::ranges::all_of(shard_.delta().covered(), [&](const auto& each) {
+               const auto& [origin, number] = each;
+               return origin.node == shard_.self().node;
+           });
+}
+
 void early_writes::describe(codec::welcome& greeting) const {
+    greeting.stamp_time_us = shard_.objects().stamp_time(shard_.objects().wall_time());
+    greeting.is_time_checked = !ledger_.is_fresh();
     crdt::dot_vector closed = ledger_.completed().ended;
     closed.merge(ledger_.promised().ended);
     closed.merge(heard_);
@@ -51,6 +74,12 @@ void early_writes::describe(codec::welcome& greeting) const {
 }
 
 void early_writes::hear(const session_peer& peer) {
+    if (ledger_.is_fresh() && peer.stamp_time_us != 0) {
+        const std::uint64_t own = shard_.objects().stamp_time(shard_.objects().wall_time());
+        const std::chrono::microseconds lead(static_cast<std::int64_t>(peer.stamp_time_us - own));
+        const bool is_wrong = lead < -clock_tolerance || (lead > clock_tolerance && peer.is_time_checked);
+        shift_ = is_wrong ? lead : std::chrono::microseconds(0);
+    }
     for (const codec::identity& each : peer.closed) {
         if (peer.cluster_id != 0 && ledger_.is_fresh() &&
             shard_.guard().is_valid_incarnation(each.incarnation)) {
@@ -59,8 +88,8 @@ void early_writes::hear(const session_peer& peer) {
     }
 }
 
-net::task<> early_writes::move_above_closed() {
-    if (heard_.empty()) {
+net::task<> early_writes::move_writes(bool joins_cluster) {
+    if ((heard_.empty() || !joins_cluster) && shift_.count() == 0 && renamed_.empty()) {
         co_return;
     }
     // A snapshot or a transfer that spans the renaming would bring the old names back.
@@ -70,8 +99,14 @@ net::task<> early_writes::move_above_closed() {
     });
     batch_vector origins = shard_.delta().covered();
     origins.advance(shard_.self(), 1);
-    if (const auto renaming = plan_renaming(origins, heard_);
-        ledger_.is_fresh() && !renaming.incarnations.empty()) {
+    crdt::detail::replica_renaming renaming =
+        plan_renaming(origins, joins_cluster ? heard_ : crdt::dot_vector());
+    const std::chrono::microseconds shift = std::exchange(shift_, {});
+    shard_.objects().stamp_lead() += shift;
+    if (has_only_private_writes() && shard_.objects().timestamps().last() != crdt::timestamp()) {
+        renaming.time_shift_us = shift.count();
+    }
+    if (ledger_.is_fresh() && !renaming.empty()) {
         // Peers rely on the vector of one incarnation never losing an entry.
         incarnations_.renew_above(renaming(shard_.self()).incarnation);
         shard_.rename_origins(renaming);

@@ -294,6 +294,7 @@ std::optional<net::endpoint> node::local_endpoint() const {
 }
 
 write_mark node::mark() {
+    objects_.expect_no_open_change("node::mark()");
     return impl_->data().mark();
 }
 
@@ -307,6 +308,7 @@ net::task<result<acknowledgements>> node::until_acknowledged(write_mark mark, co
 
 net::task<result<acknowledgements>> node::write_barrier(const call_options& options) {
     const consistency_level wanted = node_barrier_level(options, "a write barrier");
+    objects_.expect_no_open_change("node::write_barrier()");
     if (result<> allowed = impl_->expect_members(wanted); !allowed) {
         return reject_barrier(std::move(allowed));
     }
@@ -326,6 +328,7 @@ net::task<result<acknowledgements>> node::read_barrier(const call_options& optio
 }
 
 causal_token node::token() {
+    objects_.expect_no_open_change("node::token()");
     objects_.check_read();
     return impl_->data().token();
 }

@@ -90,7 +90,7 @@ namespace {
       clocks_(options.tuning.delta.frames, owner.now(),
               {std::bind_front(wall_us, std::ref(owner)),
                std::bind_front(&peer_directory::named_nodes, &peers_),
-               [this] { return shard_.census().is_short(); }}),
+               [this] { return shard_.census().is_short() || shard_.census().has_excess_expired(); }}),
       stamp_(owner, options),
       log_(options.directory.empty()
                ? nullptr
@@ -112,6 +112,12 @@ namespace {
       upgrades_(owner, list_, shard_, placed_, log_.get(), *this, options.finalizes_upgrades),
       guests_({owner, shard_, members_, mesh_, *rpc_.service()}, options.guest_absence_max) {
     shard_.objects().set_unread(shard_.has_disk());
+    // A node that no other can reach has nothing to load.
+    if (!options.peers.empty() || !options.listen.empty() || !options.restore_from.empty()) {
+        shard_.objects().facts().expect_loaded = [this] {
+            early_.expect_loaded();
+        };
+    }
     declare_types(formats(), types_);
     formats().on_change([this] {
         shard_.publish_capabilities();
@@ -702,9 +708,7 @@ net::task<> node_impl::join_cluster(const session_peer* peer) {
         early_.hear(*peer);
     }
     co_await identity_.join(peer);
-    if (peer->cluster_id != 0) {
-        co_await early_.move_above_closed();
-    }
+    co_await early_.move_writes(peer->cluster_id != 0);
     // If its clock was behind, this copy would be taken for an earlier one, and would fall under the ban of that one.
     if (list_.closings().is_fresh() && (peer->cluster_id != 0 || peer->receiver_first_incarnation > first)) {
         members_.merge({.node = self().node, .first_incarnation = self().incarnation});

@@ -507,13 +507,16 @@ void shard::begin_incarnation(std::uint64_t incarnation, const std::function<voi
             objects_.restore(copy->type().create(copy->key()));
         }
     }
+    crdt::hybrid_clock& clock = objects_.timestamps();
+    clock = crdt::hybrid_clock(clock.options(), {renaming.moved(clock.last().wall_us), clock.last().logical});
     delta_.rename_origins(renaming);
     writes_.rename_origins(renaming);
     if (disk_) {
         disk_->forget_batches();
     }
     log(net::log_level::warning, "early_writes_renamed",
-        "this node has moved early writes to a later incarnation, since their writer's clock was behind",
+        "this node has given its early writes another incarnation or other timestamps, since their writer's "
+        "clock was wrong",
         {{"node", self().node}});
     work_.set();
 }

@@ -267,6 +267,8 @@ std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
     peer_.receiver_first_incarnation = theirs.receiver_first_incarnation;
     peer_.list = std::move(theirs.list);
     peer_.closed = std::move(theirs.closed);
+    peer_.stamp_time_us = theirs.stamp_time_us;
+    peer_.is_time_checked = theirs.is_time_checked;
     peer_.backup = theirs.terms.backup;
     peer_.is_restoring = theirs.terms.has(codec::admission_terms::is_restoring);
     std::memcpy(&peer_.session_number, transcript().data(), sizeof peer_.session_number);

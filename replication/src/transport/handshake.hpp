@@ -112,6 +112,8 @@ struct session_peer {
     std::vector<std::byte> list = {};
     std::uint64_t receiver_first_incarnation = 0;
     std::vector<codec::identity> closed = {};
+    std::uint64_t stamp_time_us = 0;
+    bool is_time_checked = false;
     /// Known to both sides, and different for each handshake. Never 0.
     std::uint64_t session_number = 0;
     /// The number of the relayed session that both sides move to this connection; 0 if a new session begins.

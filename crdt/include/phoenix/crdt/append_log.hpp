@@ -19,6 +19,7 @@
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/detail/checked_iterator.hpp>
 #include <phoenix/crdt/detail/log_store.hpp>
 #include <phoenix/crdt/detail/splice_builder.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
@@ -353,9 +354,9 @@ public:
     [[nodiscard]] bool empty() const noexcept { return entries_.empty(); }
 
     /// Iterates from the oldest entry to the newest. Valid until the log changes.
-    [[nodiscard]] auto begin() const { return iterator(entries_.begin()); }
+    [[nodiscard]] auto begin() const { return iterator_at(entries_.begin(), size()); }
 
-    [[nodiscard]] auto end() const { return iterator(entries_.end()); }
+    [[nodiscard]] auto end() const { return iterator_at(entries_.end(), 0); }
 
     // --- The requirements of `removable` (gc.hpp) and `sliceable` (slice.hpp).
 
@@ -551,6 +552,11 @@ private:
         base at_;
     };
 
+    [[nodiscard]] detail::checked_iterator<iterator> iterator_at(typename table::iterator at,
+                                                                 std::size_t left) const {
+        return {iterator(at), iterator(entries_.end()), left, revision_};
+    }
+
     [[nodiscard]] bool is_trimmed(const position& where) const noexcept {
         return where.first <= trimmed_.at(where.second);
     }
@@ -571,6 +577,7 @@ private:
     }
 
     void put(const position& where, std::uint64_t previous, value_slot<Entry> entry) {
+        revision_.advance();
         try {
             chains_.link(where, previous);
             entries_.assign(where, std::move(entry));
@@ -624,6 +631,7 @@ private:
     }
 
     void drop_trimmed(std::uint64_t until) {
+        revision_.advance();
         entries_.erase_if([&](const position& where) { return where.first <= until; },
                           [&](const position& where) { return is_trimmed(where); });
         chains_.drop(trimmed_);
@@ -635,6 +643,7 @@ private:
     table entries_;
     /// Has the same positions as `entries_`.
     detail::log_chains chains_;
+    detail::revision revision_;
 };
 
 } // namespace phoenix::crdt

@@ -214,6 +214,9 @@ private:
     void fill(expiring<To>& to, const expiring<From>& from) const {
         assign(to.value_, from.value_);
         to.deadline_ = from.deadline_;
+        to.deadline_.convert_masks(
+            [this](std::span<const std::byte> mask) { return encode(make<To>(decode<From>(mask))); });
+        to.update_masking();
     }
 
     template <class To, class From>

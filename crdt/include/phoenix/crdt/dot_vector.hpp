@@ -23,6 +23,10 @@ namespace phoenix::crdt {
 class byte_reader;
 class byte_writer;
 
+namespace detail {
+struct writer_facts;
+}
+
 /// For each replica, all dots up to a counter. One entry can stand for all dots of a node's former incarnations.
 class dot_vector {
 public:
@@ -120,6 +124,9 @@ struct dot_clock {
     std::uint64_t floor = 0;
     std::uint64_t last = 0;
     std::uint64_t forgotten = 0;
+
+    /// Set by a node.
+    detail::writer_facts* facts = nullptr;
 
     /// Mutators are also called by the user's own types, which could not pass a clock on.
     static constinit thread_local dot_clock* current;

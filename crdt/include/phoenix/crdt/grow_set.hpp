@@ -40,7 +40,7 @@ public:
 
     using value_type = Element;
     using digest_type = detail::keys_digest<table>;
-    using iterator = typename table::iterator;
+    using iterator = detail::checked_iterator<typename table::iterator>;
 
     using operations = set_operations<Element>;
     using operation = std::variant<typename operations::add>;
@@ -62,9 +62,9 @@ public:
     [[nodiscard]] bool empty() const noexcept { return elements_.empty(); }
 
     /// Iterates in unspecified order. Valid until the set changes.
-    [[nodiscard]] iterator begin() const noexcept { return elements_.begin(); }
+    [[nodiscard]] iterator begin() const noexcept { return elements_.checked_begin(); }
 
-    [[nodiscard]] iterator end() const noexcept { return elements_.end(); }
+    [[nodiscard]] iterator end() const noexcept { return {}; }
 
     /// Calls visit(element) for about `count` entries, with the cursors and guarantees of or_set::scan().
     template <class Visitor>

@@ -39,7 +39,7 @@ struct timestamp {
     friend auto operator<=>(const timestamp&, const timestamp&) = default;
 
     void write(byte_writer& out) const {
-        out.write_varint(wall_us);
+        out.write_varint(detail::replica_renaming::encoded_time(wall_us));
         out.write_varint(logical);
     }
 

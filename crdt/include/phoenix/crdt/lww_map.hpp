@@ -23,10 +23,12 @@
 #include <phoenix/crdt/detail/key_table.hpp>
 #include <phoenix/crdt/detail/lww_map_digest.hpp>
 #include <phoenix/crdt/detail/projected_iterator.hpp>
+#include <phoenix/crdt/detail/remove_if.hpp>
 #include <phoenix/crdt/detail/sorted_keys.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
 #include <phoenix/crdt/detail/value_limit.hpp>
 #include <phoenix/crdt/detail/write_stamp.hpp>
+#include <phoenix/crdt/detail/writer_facts.hpp>
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/gc.hpp>
@@ -96,7 +98,7 @@ private:
 
 public:
     using value_type = item;
-    using iterator = detail::projected_iterator<typename table::iterator, shape>;
+    using iterator = detail::projected_iterator<detail::checked_iterator<typename table::iterator>, shape>;
 
     struct operations {
         struct put {
@@ -152,6 +154,9 @@ public:
     lww_map update(const replica_id& here, const Key& key, Edit&& edit, const timestamp& time) {
         detail::expect_ordered("update", key);
         const entry* const found = entries_.find(key);
+        if (found == nullptr) {
+            detail::expect_no_unloaded_value();
+        }
         value_slot<Value> next = found != nullptr && found->value ? *found->value : value_slot<Value>();
         update_slot<Value>(next, std::forward<Edit>(edit));
         detail::expect_within_limit(key);
@@ -186,9 +191,9 @@ public:
     [[nodiscard]] std::size_t tombstones() const noexcept { return entries_.size() - live_; }
 
     /// Iterates over the present keys and their values in unspecified order. Valid until the map changes.
-    [[nodiscard]] iterator begin() const noexcept { return {entries_.begin(), entries_.end()}; }
+    [[nodiscard]] iterator begin() const noexcept { return {entries_.checked_begin(), {}}; }
 
-    [[nodiscard]] iterator end() const noexcept { return {entries_.end(), entries_.end()}; }
+    [[nodiscard]] iterator end() const noexcept { return {}; }
 
     /// Calls visit(item) for about `count` entries, with the cursors and guarantees of or_set::scan().
     template <class Visitor>
@@ -498,6 +503,12 @@ public:
     }
 
     void remove(const Key& key, const timestamp& time) { this->call(&lww_map::remove, key, time); }
+
+    /// Removes the keys for which is_removed(key, value) or is_removed(item) is true, and returns their number.
+    template <class Predicate>
+    std::size_t remove_if(Predicate is_removed, const timestamp& time) {
+        return detail::remove_each(*this, detail::matching_keys<Key>(this->state(), is_removed), time);
+    }
 };
 
 } // namespace phoenix::crdt

@@ -25,6 +25,7 @@
 #include <phoenix/crdt/detail/causal.hpp>
 #include <phoenix/crdt/detail/dot_map.hpp>
 #include <phoenix/crdt/detail/projected_iterator.hpp>
+#include <phoenix/crdt/detail/remove_if.hpp>
 #include <phoenix/crdt/detail/sorted_keys.hpp>
 #include <phoenix/crdt/detail/store_members.hpp>
 #include <phoenix/crdt/detail/store_view.hpp>
@@ -217,7 +218,7 @@ class or_map_store<Key, Child>::view {
 
 public:
     using value_type = item;
-    using iterator = detail::projected_iterator<typename table::iterator, shape>;
+    using iterator = detail::projected_iterator<detail::checked_iterator<typename table::iterator>, shape>;
 
     view(const or_map_store& store, const causal_context& context) noexcept
         : store_(&store), context_(&context) {}
@@ -238,13 +239,9 @@ public:
     [[nodiscard]] std::size_t hidden() const noexcept { return store_->hidden(); }
 
     /// Iterates over {key, value} items in unspecified order.
-    [[nodiscard]] iterator begin() const noexcept {
-        return {store_->inner_.begin(), store_->inner_.end(), {context_}};
-    }
+    [[nodiscard]] iterator begin() const noexcept { return {store_->inner_.checked_begin(), {}, {context_}}; }
 
-    [[nodiscard]] iterator end() const noexcept {
-        return {store_->inner_.end(), store_->inner_.end(), {context_}};
-    }
+    [[nodiscard]] iterator end() const noexcept { return {}; }
 
     /// See or_map::scan().
     template <class Visitor>
@@ -270,8 +267,8 @@ public:
     editor(or_map_store& mine, or_map_store& delta, detail::causal_edit& edit) noexcept
         : mine_(mine), delta_(delta), edit_(edit) {}
 
-    /// Calls change(editor) with an editor for the key's store. The store of a new key is empty. `change` must modify
-    /// this map only through that editor.
+    /// Calls change(editor) with an editor for the key's store. The store of a new key is empty. Until it returns, the
+    /// mutators of this map, and of the maps around it, throw errc::invalid_operation.
     template <class Change>
     void update(detail::sought<Key> key, Change&& change) {
         detail::expect_ordered("update", key);
@@ -281,13 +278,23 @@ public:
 
     /// Does nothing if the key is absent.
     void remove(detail::sought<Key> key) {
+        edit_.expect_closed(&mine_);
         if (mine_.contains(key)) {
             edit_child(key, [](auto&& child) { detail::reset(child); });
         }
     }
 
+    /// Removes the keys for which is_removed(key, value) or is_removed(item) is true, and returns their number.
+    template <class Predicate>
+    std::size_t remove_if(Predicate is_removed) {
+        return detail::remove_each(*this, detail::matching_keys<Key>(seen(), is_removed));
+    }
+
+    [[nodiscard]] view seen() const noexcept { return {mine_, edit_.context()}; }
+
     /// Removes all keys that this replica sees.
     void clear() {
+        edit_.expect_closed(&mine_);
         if constexpr (resets_to_empty) {
             edit_.clear(mine_.inner_, delta_.inner_);
         } else {
@@ -334,6 +341,7 @@ public:
 private:
     template <class Change>
     void edit_child(detail::sought<Key> key, Change&& change) {
+        const detail::causal_edit::open_entry entry(edit_, &mine_);
         mine_.inner_.update(key, edit_.mine, [&](Child& mine) {
             delta_.inner_.update(key, edit_.delta,
                                  [&](Child& delta) { change(typename Child::editor(mine, delta, edit_)); });

@@ -17,6 +17,7 @@
 #include <phoenix/crdt/detail/dot_map.hpp>
 #include <phoenix/crdt/detail/dot_set.hpp>
 #include <phoenix/crdt/detail/projected_iterator.hpp>
+#include <phoenix/crdt/detail/remove_if.hpp>
 #include <phoenix/crdt/detail/sorted_keys.hpp>
 #include <phoenix/crdt/detail/value_limit.hpp>
 #include <phoenix/crdt/detail/wrapped_store.hpp>
@@ -53,7 +54,7 @@ private:
     };
 
 public:
-    using iterator = detail::projected_iterator<typename table::iterator, shape>;
+    using iterator = detail::projected_iterator<detail::checked_iterator<typename table::iterator>, shape>;
 
     using operations = set_operations<Element>;
     using operation =
@@ -73,9 +74,9 @@ public:
     [[nodiscard]] std::size_t size() const noexcept { return this->inner_.size(); }
 
     /// Iterates in unspecified order. Valid until the set changes.
-    [[nodiscard]] iterator begin() const noexcept { return {this->inner_.begin(), this->inner_.end()}; }
+    [[nodiscard]] iterator begin() const noexcept { return {this->inner_.checked_begin(), {}}; }
 
-    [[nodiscard]] iterator end() const noexcept { return {this->inner_.end(), this->inner_.end()}; }
+    [[nodiscard]] iterator end() const noexcept { return {}; }
 
     /// See causal_set::scan().
     template <class Visitor>
@@ -143,6 +144,12 @@ public:
 
     /// Does nothing if the element is absent.
     void remove(detail::sought<Element> element);
+
+    /// Removes the elements for which is_removed(element) is true, and returns their number.
+    template <class Predicate>
+    std::size_t remove_if(Predicate is_removed) {
+        return detail::remove_each(*this, detail::matching_elements<Element>(mine_, is_removed));
+    }
 
     /// Removes all elements that this replica sees.
     void clear();

@@ -28,6 +28,7 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/detail/field.hpp>
+#include <phoenix/crdt/detail/masks.hpp>
 #include <phoenix/crdt/detail/opaque_fields.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
 #include <phoenix/crdt/diff.hpp>
@@ -310,6 +311,18 @@ public:
         record delta;
         over([&](auto... field) {
             (..., (delta.fields_.*field.member = (fields_.*field.member).remove_all(here)));
+        });
+        return delta;
+    }
+
+    /// See detail/masks.hpp.
+    [[gnu::cold]] record remove_masked(const replica_id& here, const record& mask)
+        requires types::are_removable
+    {
+        record delta;
+        over([&](auto... field) {
+            (..., (delta.fields_.*field.member =
+                       detail::remove_masked(fields_.*field.member, here, mask.fields_.*field.member)));
         });
         return delta;
     }

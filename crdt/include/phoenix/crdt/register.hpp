@@ -28,6 +28,7 @@
 #include <phoenix/crdt/detail/siblings.hpp>
 #include <phoenix/crdt/detail/value_limit.hpp>
 #include <phoenix/crdt/detail/wrapped_store.hpp>
+#include <phoenix/crdt/detail/writer_facts.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/operations.hpp>
@@ -353,13 +354,16 @@ public:
     void update(Edit&& edit, const timestamp& time) {
         value_slot<Value> next = slot();
         update_slot<Value>(next, std::forward<Edit>(edit));
-        set_slot(std::move(next), time);
+        set_slot(std::move(next), detail::time_of_edit(time));
     }
 
     /// The first and the last step of update().
     [[nodiscard]] value_slot<Value> slot() const {
-        const entry* const found = mine_.visible(edit_.context());
-        return found != nullptr ? found->value.value : value_slot<Value>();
+        if (const entry* const found = mine_.visible(edit_.context())) {
+            return found->value.value;
+        }
+        detail::expect_no_unloaded_value();
+        return value_slot<Value>();
     }
 
     void set_slot(value_slot<Value>&& next, const timestamp& time) { replace_all({time, std::move(next)}); }

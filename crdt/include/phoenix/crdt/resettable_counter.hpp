@@ -102,6 +102,8 @@ private:
     [[nodiscard]] bool any_share_counts() const noexcept;
     [[nodiscard]] bool has_floor_for(const replica_id& writer) const noexcept;
     [[nodiscard]] fold_plan plan_fold(const dot_vector& ended) const noexcept;
+    /// True if the entry is a floor that the mask of this pass has brought.
+    [[nodiscard]] static bool is_masked(const entry& each, const detail::fold_pass& pass) noexcept;
 
     /// Returns the share with the highest dot in this slot; null if there is none.
     [[nodiscard]] const entry* find_share(detail::replica_slot slot) const noexcept;
@@ -133,7 +135,7 @@ public:
 
     void apply(const operation& what);
 
-    /// Called by causal::tidy() and fold(). Precondition: needs_fold(pass).
+    /// Called by causal::tidy(), fold() and remove_masked(). Precondition: needs_fold(pass).
     void fold(detail::fold_pass& pass);
 
 private:
@@ -144,6 +146,7 @@ private:
     /// Moves the floors of this writer's shares into these shares, and removes those in which nothing counts.
     void absorb_floors();
     void fold_ended(const dot_vector& ended);
+    void renew_masked_floors(const detail::fold_pass& pass);
 
     // These change the store and the delta alike.
     void insert(detail::compact_dot minted, const detail::counter_entry& added);

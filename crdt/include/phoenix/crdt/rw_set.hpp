@@ -26,6 +26,7 @@
 #include <phoenix/crdt/detail/dot_map.hpp>
 #include <phoenix/crdt/detail/dot_set.hpp>
 #include <phoenix/crdt/detail/projected_iterator.hpp>
+#include <phoenix/crdt/detail/remove_if.hpp>
 #include <phoenix/crdt/detail/sorted_keys.hpp>
 #include <phoenix/crdt/detail/store_members.hpp>
 #include <phoenix/crdt/detail/value_limit.hpp>
@@ -89,7 +90,7 @@ class rw_set_store
 public:
     class editor;
 
-    using iterator = detail::projected_iterator<typename table::iterator, shape>;
+    using iterator = detail::projected_iterator<detail::checked_iterator<typename table::iterator>, shape>;
 
     using operations = set_operations<Element>;
     using operation =
@@ -108,9 +109,9 @@ public:
     [[nodiscard]] std::size_t removals() const noexcept { return this->inner_.size() - size(); }
 
     /// Iterates over the visible elements in unspecified order. Valid until the set changes.
-    [[nodiscard]] iterator begin() const noexcept { return {this->inner_.begin(), this->inner_.end()}; }
+    [[nodiscard]] iterator begin() const noexcept { return {this->inner_.checked_begin(), {}}; }
 
-    [[nodiscard]] iterator end() const noexcept { return {this->inner_.end(), this->inner_.end()}; }
+    [[nodiscard]] iterator end() const noexcept { return {}; }
 
     /// See causal_set::scan().
     template <class Visitor>
@@ -173,6 +174,12 @@ public:
 
     /// Removing an absent element has an effect too: it wins over concurrent additions.
     void remove(const Element& element) { write(element, &detail::rw_element::removes); }
+
+    /// Removes the elements for which is_removed(element) is true, and returns their number.
+    template <class Predicate>
+    std::size_t remove_if(Predicate is_removed) {
+        return detail::remove_each(*this, detail::matching_elements<Element>(mine_, is_removed));
+    }
 
     /// Drops all additions and removals that this replica sees.
     void clear() { edit_.clear(mine_.inner_, delta_.inner_); }

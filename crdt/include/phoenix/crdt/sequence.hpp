@@ -83,6 +83,7 @@ template <class Value>
 class sequence : public detail::sequence_state<sequence<Value>, value_slot<Value>> {
     using state = detail::sequence_state<sequence<Value>, value_slot<Value>>;
     using stored = value_slot<Value>;
+    using state::revision_;
     using state::seen_;
     using state::take;
     using state::tree_;
@@ -274,11 +275,15 @@ public:
 
     iterator() = default;
 
-    [[nodiscard]] const Value& operator*() const noexcept { return part_.front(); }
+    [[nodiscard]] const Value& operator*() const {
+        of_->revision_.expect(number_);
+        return part_.front();
+    }
 
-    [[nodiscard]] const Value* operator->() const noexcept { return &**this; }
+    [[nodiscard]] const Value* operator->() const { return &**this; }
 
-    iterator& operator++() noexcept {
+    iterator& operator++() {
+        of_->revision_.expect(number_);
         part_ = part_.subspan(1);
         ++offset_;
         if (part_.empty()) {
@@ -287,7 +292,7 @@ public:
         return *this;
     }
 
-    iterator operator++(int) noexcept {
+    iterator operator++(int) {
         iterator before = *this;
         ++*this;
         return before;
@@ -300,7 +305,8 @@ public:
 private:
     friend sequence;
 
-    iterator(const sequence& of, detail::sequence_tree::node_index node) noexcept : of_(&of), node_(node) {
+    iterator(const sequence& of, detail::sequence_tree::node_index node) noexcept
+        : of_(&of), number_(of.revision_.number()), node_(node) {
         open_part();
     }
 
@@ -319,6 +325,7 @@ private:
     }
 
     const sequence* of_ = nullptr;
+    std::uint32_t number_ = 0;
     detail::sequence_tree::node_index node_ = detail::sequence_tree::none;
     std::uint64_t offset_ = 0;
     std::span<const stored> part_;
@@ -345,6 +352,7 @@ sequence<Value> sequence<Value>::insert_values(const replica_id& here, std::uint
     if (values.empty()) {
         return delta;
     }
+    revision_.advance();
     const detail::replica_slot slot = seen_.slot_of(here);
     const bool is_latest = this->last_inserted_.replica == here;
     const std::uint64_t previous =

@@ -16,6 +16,7 @@
 
 #include <phoenix/crdt/detail/key_table.hpp>
 #include <phoenix/crdt/detail/keys_digest.hpp>
+#include <phoenix/crdt/detail/remove_if.hpp>
 #include <phoenix/crdt/detail/sorted_keys.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
 #include <phoenix/crdt/detail/value_limit.hpp>
@@ -46,7 +47,7 @@ public:
 
     /// The digests of the present elements and of the removed ones.
     using digest_type = std::pair<detail::keys_digest<table>, detail::keys_digest<table>>;
-    using iterator = typename table::iterator;
+    using iterator = detail::checked_iterator<typename table::iterator>;
 
     using operations = set_operations<Element>;
     using operation = std::variant<typename operations::add, typename operations::remove>;
@@ -87,9 +88,9 @@ public:
     [[nodiscard]] std::size_t tombstones() const noexcept { return removed_.size(); }
 
     /// Iterates over the present elements in unspecified order. Valid until the set changes.
-    [[nodiscard]] iterator begin() const noexcept { return live_.begin(); }
+    [[nodiscard]] iterator begin() const noexcept { return live_.checked_begin(); }
 
-    [[nodiscard]] iterator end() const noexcept { return live_.end(); }
+    [[nodiscard]] iterator end() const noexcept { return {}; }
 
     /// Calls visit(element) for about `count` entries, with the cursors and guarantees of or_set::scan().
     template <class Visitor>
@@ -272,6 +273,12 @@ public:
     void add(const Element& element) { this->call(&two_phase_set::add, element); }
 
     void remove(const Element& element) { this->call(&two_phase_set::remove, element); }
+
+    /// Removes the elements for which is_removed(element) is true, and returns their number.
+    template <class Predicate>
+    std::size_t remove_if(Predicate is_removed) {
+        return detail::remove_each(*this, detail::matching_elements<Element>(this->state(), is_removed));
+    }
 };
 
 } // namespace phoenix::crdt

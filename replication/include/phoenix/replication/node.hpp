@@ -254,13 +254,7 @@ public:
     /// a peer needs a state transfer, because its batches are no longer kept.
     template <class Change>
     void batch(Change&& change) {
-        // The memory limit must not stop a batch halfway.
-        const bool allowed = objects_.allow_excess(!objects_.is_memory_full());
-        // If change() throws, the changes that it has made are kept together, too.
-        const scope_exit at_end([this, allowed] {
-            objects_.allow_excess(allowed);
-            objects_.keep_together();
-        });
+        const object_store::open_batch together(objects_);
         std::forward<Change>(change)();
     }
 
@@ -306,7 +300,7 @@ public:
 
     /// Returns a token for everything that was written or could be read on this node so far.
     /// It covers only ordinary objects. Requests to a keyspace extend a token by themselves (call_options::token).
-    /// Never call it within batch().
+    /// Throws errc::invalid_request inside batch() or an update(), like mark() and write_barrier().
     [[nodiscard]] causal_token token();
 
     /// True if this node has everything that `token` names. Throws errc::invalid_token if it is from another cluster.

@@ -18,7 +18,8 @@
 // cheap to copy, and valid as long as the node exists. Use them only on the thread of the node's loop.
 //
 // Until a node with a directory has read it (node::until_directory_read), all functions that read or change an object
-// throw errc::not_ready. Handles and subscriptions can be made at any time.
+// throw errc::not_ready. Handles and subscriptions can be made at any time. A node without data takes writes while it
+// is loading, except for the update() of a value or a map's entry that it lacks: that throws errc::not_ready, too.
 #pragma once
 
 #include <phoenix/net/task.hpp>
@@ -122,6 +123,8 @@ public:
     /// errc::not_ready, `stopping`, `fenced`, `storage_full`, `unsupported_type`, `limit_exceeded`,
     /// `memory_full` or `provisional_time`. If change() throws, the changes that its editor has made
     /// until then stay. A method that is given too large a value throws errc::limit_exceeded, and changes nothing.
+    /// change() may read any object, change others, and set this one's deadline. Further changes of this object, and
+    /// calls that wait for a level or take a token, throw errc::invalid_request there.
     template <class Change>
     void update(Change&& change) {
         store_->check_memory();
@@ -141,6 +144,7 @@ public:
             static_assert(takes_editor, "update() expects a function that takes an editor by value, "
                                         "as in [](auto hits) { hits.increment(); }");
         } else if constexpr (expirable<T>) {
+            const object_store::open_change editing(*store_, *type_, key_);
             if constexpr (!returns_delta && plain_register_state<T> && requires {
                               requires std::constructible_from<typename value_type::timed_editor,
                                                                value_place&>;
@@ -180,9 +184,10 @@ public:
 
     /// Like update(), but returns a task that waits until this write and all earlier ones of the node meet a level.
     /// The call itself, not the task, makes the write. The result is `rejected` with one of the errors above, or
-    /// `unconfirmed` with errc::level_not_met after the timeout. The write stays if the task is cancelled. Never call
-    /// this within node::batch(). Takes no token: see node::reach() and node::token(). If the write changes
-    /// nothing, for example because another node has made the same change, the task waits like node::write_barrier().
+    /// `unconfirmed` with errc::level_not_met after the timeout. The write stays if the task is cancelled. Throws
+    /// errc::invalid_request inside node::batch() or an update(). Takes no token: see node::reach() and node::token().
+    /// If the write changes nothing, for example because another node has made the same change, the task waits like
+    /// node::write_barrier().
     template <class Change>
     [[nodiscard]] net::task<result<acknowledgements>> update(Change&& change, const call_options& options) {
         return write(std::forward<Change>(change), options, /*may_add_data=*/true);
@@ -213,12 +218,15 @@ public:
         static_assert(is_removable, "remove() expects a removable type (crdt/gc.hpp): a counter instead of a "
                                     "pn_counter, or a set instead of a grow_set, for example");
         const stored_object* const found = store().find_object(*type_, key_);
-        if (found == nullptr || found->is_removed()) {
+        store_->expect_closed(*type_, key_);
+        if (found == nullptr) {
             return false;
         }
-        const bool is_visible = !has_expired(store_->wall_time());
-        // An object that a provisional time hides could otherwise reappear.
-        if (is_visible || store_->is_time_provisional()) {
+        const bool is_visible = !found->is_removed() && !has_expired(store_->wall_time());
+        // A corrected time or a renewal could otherwise bring hidden content back.
+        if (is_visible || found->has_restarts() ||
+            (!found->is_removed() &&
+             (store_->is_time_provisional() || !store_->facts().is_settled(found->deadline())))) {
             store_->remove(found->index());
         }
         return is_visible;
@@ -276,6 +284,7 @@ private:
     [[nodiscard]] net::task<result<acknowledgements>> write(Change&& change, const call_options& options,
                                                             bool may_add_data) {
         detail::expect_no_token(options, "updating an object");
+        store_->expect_no_open_change("a write with a level");
         // The write cannot wait for the directory, since `change` may refer to variables that end with this call.
         try {
             if (!store_->can_change(*type_, key_)) {
@@ -344,7 +353,12 @@ private:
     [[nodiscard]] bool has_expired([[maybe_unused]] std::uint64_t now) const {
         if constexpr (expirable<T>) {
             const stored_object* const found = store().find_object(*type_, key_);
-            return found == nullptr || found->is_removed() || found->deadline() <= now;
+            if (found == nullptr) {
+                return true;
+            }
+            const bool is_current = !store_->has_open_change() || found->is_packed();
+            return (is_current ? found->is_removed() : typed_object<T>::from(*found).state().is_removed()) ||
+                   found->deadline() <= now;
         }
         return false;
     }

@@ -199,9 +199,9 @@ struct anti_entropy_options {
 
 /// The data that garbage collection must keep (docs/internals/garbage-collection.md, "Absent members").
 struct retention_options {
-    /// The size of the removed objects, in bytes, that a node keeps for absent members. Beyond that, it forgets them, and
-    /// these members need a complete state transfer on their return. 0 stands for a quarter of node_options::memory_max
-    /// or, without that limit, for the size of the live data, but at least 64 MiB.
+    /// The size of the removed and expired objects, in bytes, that a node keeps for absent members. Beyond that, it
+    /// frees them, and these members need a complete state transfer on their return. 0 stands for a quarter of
+    /// node_options::memory_max or, without that limit, for the size of the live data, but at least 64 MiB.
     std::size_t pinned_bytes_max = 0;
     /// The time for which the cluster still accepts copied directories and causal tokens of an incarnation that has
     /// ended. It covers up to 256 incarnations of this node. The latest 64 are accepted at any age.

@@ -16,9 +16,10 @@
 //
 // Elements, keys and values must be serializable (crdt/bytes.hpp, crdt/memberwise.hpp) and equal to themselves, which
 // excludes NaN. Elements and keys also need an order and a std::hash. Pointers and iterators are valid until the state
-// changes or the caller is suspended.
+// changes or the caller is suspended. A loop over a set or a map throws once an element has been added or removed.
 #pragma once
 
+#include <phoenix/crdt/detail/remove_if.hpp>
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/memberwise.hpp>
@@ -139,7 +140,7 @@ public:
 };
 
 /// A set like crdt::or_set, with contains(), size(), empty() and iteration in unspecified order. Its editor has
-/// add(element), remove(element) and clear().
+/// add(element), remove(element), remove_if(predicate) and clear().
 template <detail::checked_key Element>
 class set : public crdt::detail::causal_set<set<Element>, crdt::or_set_store<detail::valid_key<Element>>,
                                             detail::valid_key<Element>> {
@@ -173,19 +174,20 @@ public:
         void set([[maybe_unused]] Value next) {
             // Otherwise, a check has refused the type, and a second error would bury its advice.
             if constexpr (std::is_same_v<held, Value>) {
-                write({time_, std::move(next)});
+                write({time_, std::move(next)}, /*is_edit=*/false);
             }
         }
 
         /// Writes the result of edit(Value&) on the value, or on Value() if there is none. Unlike set(), this keeps the
-        /// members that only a later release knows: see crdt::kept::update().
+        /// members that only a later release knows: see crdt::kept::update(). Throws errc::not_ready if there is no
+        /// value, and the node has yet to load its first data.
         template <std::invocable<Value&> Edit>
         void update(Edit&& edit) {
             stamped next{time_,
                          editor_ ? editor_->slot()
                                  : place_->store.template copy_value<crdt::expiring<value>, held>(*place_)};
             crdt::update_slot<held>(next.value, std::forward<Edit>(edit));
-            write(std::move(next));
+            write(std::move(next), /*is_edit=*/true);
         }
 
         void clear() {
@@ -199,10 +201,12 @@ public:
         using held = detail::valid_value<Value>;
         using stamped = crdt::detail::stamped<held>;
 
-        void write(stamped&& next) {
+        void write(stamped&& next, bool is_edit) {
             if (editor_) {
-                return editor_->set_slot(std::move(next.value), next.time);
+                return editor_->set_slot(std::move(next.value),
+                                         is_edit ? crdt::detail::time_of_edit(next.time) : next.time);
             }
+            place_->is_edit = is_edit;
             place_->store.template set_value<crdt::expiring<value>>(*place_, std::move(next));
             place_->is_cleared = false;
         }
@@ -255,6 +259,8 @@ public:
     using operations = typename content::operations;
     using iterator = crdt::detail::projected_iterator<typename content::view::iterator, projection>;
 
+    class view;
+
     class timed_editor {
     public:
         timed_editor(typename content::editor editor, crdt::timestamp time) noexcept
@@ -269,7 +275,7 @@ public:
         }
 
         /// Edits a plain value in place, like the update() of a `value`. For a CRDT, calls edit(editor) with the editor
-        /// of that type. `edit` must not change the map in other ways.
+        /// of that type. Other changes of the map throw crdt::errc::invalid_operation inside `edit`.
         template <class Edit>
         void update(key_view key, Edit&& edit) {
             editor_.update(key, [&](auto entry) { mapped::update(entry, std::forward<Edit>(edit), time_); });
@@ -282,6 +288,13 @@ public:
 
         /// Does nothing if the key is absent.
         void remove(key_view key) { editor_.remove(key); }
+
+        /// Removes the keys for which is_removed(key, value) or is_removed(pair) is true, and returns their number.
+        template <class Predicate>
+        std::size_t remove_if(Predicate is_removed) {
+            return crdt::detail::remove_each(
+                *this, crdt::detail::matching_keys<Key>(view(editor_.seen()), is_removed));
+        }
 
         void clear() { editor_.clear(); }
 

@@ -266,7 +266,11 @@ bool field_cell::describe(field_operation& change, bool has_state, cell_write& r
         if (has_state) {
             cell_version& version = request.condition.emplace(fetched_->version);
             version.dots_floor = loan_.dots_floor;
-            crdt::dot_clock clock{version.copy, version.dots_floor, version.dots_floor, loan_.dots_forgotten};
+            // The replica may only hide the content of an expired cell.
+            crdt::detail::writer_facts facts{.is_masked =
+                                                 version.is_expired || fetched_->object->has_restarts()};
+            crdt::dot_clock clock{version.copy, version.dots_floor, version.dots_floor, loan_.dots_forgotten,
+                                  &facts};
             const crdt::dot_clock::scope writing(clock);
             const scope_exit at_end(
                 [&] { request.borrowed_dots = static_cast<std::uint32_t>(clock.last - clock.floor); });

@@ -187,19 +187,29 @@ void any_value_slot::any_operation::apply_to_cell(const cell_change& context) {
     // The user's function runs first, so that an exception leaves the cell as it was.
     const cell<value_register>* const found =
         context.before != nullptr ? &value_cells::cell_in(*context.before) : nullptr;
-    written_value next = found != nullptr && context.now < found->deadline()
-                             ? replace(found->state(), context.time.node)
-                             : replace(value_register(), context.time.node);
+    const bool exists = found != nullptr && context.now < found->deadline();
+    const bool is_edit = kind() != write_kind::set;
+    if (is_edit && (!exists || found->is_empty())) {
+        try {
+            crdt::detail::expect_no_unloaded_value(&context.store.facts());
+        } catch (const std::system_error& e) {
+            throw refusal(e.code(), e.what());
+        }
+    }
+    written_value next =
+        exists ? replace(found->state(), context.time.node) : replace(value_register(), context.time.node);
     if (!is_modification) {
         return;
     }
     refuse_large_value(context.store, next.bytes);
     const crdt::timestamp time = context.store.stamp();
     context.store.edit<cell<value_register>>(slot_.key(), [&](const cell<value_register>::editor& target) {
-        target.change(
-            context.now, context.deadline, context.time, [&](value_register& state, value_register& delta) {
-                state.edit(target.here, delta, [&](auto stored) { stored.set(std::move(next), time); });
-            });
+        target.change(context.now, context.deadline, context.time,
+                      [&](value_register& state, value_register& delta) {
+                          state.edit(target.here, delta, [&](auto stored) {
+                              stored.set(std::move(next), is_edit ? crdt::detail::time_of_edit(time) : time);
+                          });
+                      });
     });
 }
 

@@ -81,7 +81,7 @@ void copy_stream::step_in_topic(std::size_t& budget) {
     } else {
         entry_ = unsent_entry{codec::copy_action::erase, version, std::string(object->key())};
         if (crdt::byte_writer content; !object->is_removed() || object->write_content(content)) {
-            entry_->state = source_->state_of(*object, version);
+            entry_->state = state_of(*object, version);
             entry_->action = codec::copy_action::replace;
         }
     }
@@ -207,12 +207,22 @@ void copy_stream::visit(const stored_object& object) {
             sliced_after_[object.index()] = object.changed();
         }
     } else if (!needs_slices() || (loads_ && object.is_removed())) {
-        entry_ = unsent_entry{replace, version, std::move(key), source_->state_of(object, version)};
+        entry_ = unsent_entry{replace, version, std::move(key), state_of(object, version)};
     } else if (loads_) {
         loads_->postponed.insert(object.index());
     } else {
         visit_slice(object, version);
     }
+}
+
+copy_source::encoding copy_stream::state_of(const stored_object& object, std::uint64_t version) const {
+    // A client that joins nothing needs only what readers see.
+    if (!whole_states_ || !object.has_restarts()) [[likely]] {
+        return source_->state_of(object, version);
+    }
+    crdt::byte_writer out(crdt::large_strings::shared);
+    object_store::write_state(*static_cast<const unpacked_object&>(object).without_restarts(), version, out);
+    return std::make_shared<const crdt::byte_rope>(out.split_off());
 }
 
 void copy_stream::visit_slice(const stored_object& object, std::uint64_t version) {
@@ -240,7 +250,7 @@ void copy_stream::commit_slices(const stored_object& object, std::uint64_t versi
     if (auto delta = source_->delta_since(object, known, version)) {
         entry_ = unsent_entry{commit, version, std::move(key), std::move(delta)};
     } else {
-        entry_ = unsent_entry{replace, version, std::move(key), source_->state_of(object, version)};
+        entry_ = unsent_entry{replace, version, std::move(key), state_of(object, version)};
     }
 }
 

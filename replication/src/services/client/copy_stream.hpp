@@ -146,6 +146,7 @@ private:
     void pause_before(const stored_object& object) noexcept;
     void visit(const stored_object& object);
     /// Makes the next entry of a series of slices, or begins one.
+    [[nodiscard]] copy_source::encoding state_of(const stored_object& object, std::uint64_t version) const;
     void visit_slice(const stored_object& object, std::uint64_t version);
     void commit_slices(const stored_object& object, std::uint64_t version);
     /// Moves `entry`, or a part with at most `state_bytes_max` bytes, into the message.

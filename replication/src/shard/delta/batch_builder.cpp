@@ -89,6 +89,7 @@ net::monotonic_time batch_builder::close_if_due(net::monotonic_time now, in_flig
 }
 
 std::uint64_t batch_builder::close(net::monotonic_time now) {
+    context_.objects.expect_no_open_change("closing a batch");
     closing run;
     if (is_open()) {
         run.last_dot = context_.objects.close_dots();

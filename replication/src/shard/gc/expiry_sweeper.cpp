@@ -10,12 +10,15 @@ namespace {
 
 constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
 constexpr std::size_t steps_per_removal = 4;
+/// Expired objects are removed well within this time, unless something holds the stable time back.
+constexpr std::uint64_t overdue_us = 30'000'000;
 
 } // namespace
 
 expiry_sweeper::expiry_sweeper(object_store& objects, ack_exchange& acks, const settled_time& times,
-                               const barriers& rounds, const memory_census& census, const gc_options& options)
-    : objects_(objects), acks_(acks), times_(times), barriers_(rounds), census_(census), options_(options) {
+                               const barriers& rounds, memory_census& census, const gc_options& options)
+    : objects_(objects), acks_(acks), times_(times), barriers_(rounds), census_(census), options_(options),
+      restarts_(objects, acks, times) {
     if (std::ranges::any_of(objects_.types().all(), &object_type::is_expirable)) {
         objects_.add_observer(*this);
     }
@@ -30,7 +33,11 @@ void expiry_sweeper::note(const stored_object& object) noexcept {
         return;
     }
     try {
-        if (const std::uint64_t deadline = object.deadline(); deadline != never && !object.is_removed()) {
+        const std::uint64_t deadline = object.deadline();
+        // A plain change leaves the restarts as they are.
+        if (!object.has_plain_change() && object.has_restarts()) [[unlikely]] {
+            restarts_.note(static_cast<const unpacked_object&>(object));
+        } else if (deadline != never && !object.is_removed()) {
             waiting_.set(object.index(), deadline);
         } else if (waiting_.size() > 0) {
             waiting_.erase(object.index());
@@ -43,7 +50,7 @@ void expiry_sweeper::note(const stored_object& object) noexcept {
 std::uint64_t expiry_sweeper::due_time() const {
     // All members have all changes from before this time. Going by the clock could miss a renewal that is under way.
     const std::uint64_t stable = times_.stable();
-    if (!census_.is_pressed()) {
+    if (!census_.frees_early()) {
         return stable;
     }
     // Members that are linked and answer in time are worth the wait.
@@ -53,19 +60,33 @@ std::uint64_t expiry_sweeper::due_time() const {
 }
 
 bool expiry_sweeper::hurry(net::monotonic_time now) {
-    return acks_.hurry_times(now, census_.hurried_pause(), census_.is_pressed());
+    return acks_.hurry_times(now, census_.hurried_pause(), census_.frees_early());
 }
 
 net::monotonic_time expiry_sweeper::serve(net::monotonic_time now) {
+    if (restarts_.is_idle()) [[likely]] {
+        return sweep(now);
+    }
+    const net::monotonic_time due =
+        restarts_.serve(now, [this](const stored_object& object) { note(object); });
+    return std::min(due, sweep(now));
+}
+
+net::monotonic_time expiry_sweeper::sweep(net::monotonic_time now) {
     if (waiting_.size() == 0) {
         return net::no_deadline;
     }
-    const bool is_short = census_.is_short();
+    const bool is_short = census_.is_short() || census_.has_excess_expired();
     if (now < next_.due(is_short)) {
         return next_.due(is_short);
     }
     next_.set(now, options_.interval, census_.hurried_pause());
     const bool may_sleep = acks_.sleeps_when_idle();
+    // All members may be linked to this node, and still lack a link to each other.
+    if (const std::uint64_t time = objects_.wall_time();
+        time - std::min(time, waiting_.earliest()) > overdue_us) {
+        census_.note_overdue();
+    }
     if (!is_short && !barriers_.is_first_member()) {
         return may_sleep ? net::no_deadline : next_.usual;
     }
@@ -79,7 +100,8 @@ net::monotonic_time expiry_sweeper::serve(net::monotonic_time now) {
         }
         // A repair replaces states without notifying the sweeper, so the object at this index may be gone by now.
         const stored_object* const object = objects_.table().find_at(*index);
-        if (object == nullptr || object->is_removed()) {
+        // An object with a restart comes back here once that is settled.
+        if (object == nullptr || object->is_removed() || object->has_restarts()) {
             continue;
         }
         if (object->deadline() > settled) {

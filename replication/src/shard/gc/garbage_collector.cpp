@@ -65,7 +65,8 @@ void garbage_collector::tick(net::monotonic_time now, protocol_output& out) {
         next_tick_ = std::min(next_tick_, despite_full_disk(objects_, [&] { return expiry_.serve(now); }));
         if (members_.is_cluster()) {
             if (check_due_ <= now ||
-                (check_due_ == net::no_deadline && expired_early_ != expiry_.expired_early())) [[unlikely]] {
+                (check_due_ == net::no_deadline &&
+                 (expired_early_ != expiry_.expired_early() || census_.counts_expired()))) [[unlikely]] {
                 check_absences(now, out);
             }
             next_tick_ = std::min(next_tick_, check_due_);
@@ -130,18 +131,19 @@ void garbage_collector::check_absences(net::monotonic_time now, protocol_output&
         });
     }
     const bool is_early =
-        !nodes.empty() && (has_expired || (census_.is_pressed() && census_.expired_bytes() > 0 &&
+        !nodes.empty() && (has_expired || (census_.frees_early() && census_.expired_bytes() > 0 &&
                                            expiry_.due_time() > delta_.times().stable()));
     if (is_early && !has_warned_of_expiry_) {
-        out.log(
-            net::log_level::warning, "early_expiry",
-            fmt::format("memory is nearly full, so expiry goes on without {}: renewals that no majority has "
-                        "seen may come too late",
-                        describe_nodes(nodes)),
-            {{"peer", nodes.front()}});
+        out.log(net::log_level::warning, "early_expiry",
+                fmt::format("expired objects take too much memory, so expiry goes on without {}: renewals "
+                            "that no majority has "
+                            "seen may come too late",
+                            describe_nodes(nodes)),
+                {{"peer", nodes.front()}});
     }
     has_warned_of_expiry_ = !nodes.empty() && (has_warned_of_expiry_ || is_early);
-    check_due_ = nodes.empty() ? net::no_deadline : net::later(now, options_.interval);
+    check_due_ =
+        nodes.empty() && !census_.counts_expired() ? net::no_deadline : net::later(now, options_.interval);
 }
 
 void garbage_collector::answer(net::monotonic_time now) {

@@ -65,10 +65,10 @@ public:
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override { return {}; }
 
     void link_up(net::monotonic_time /*now*/, link_id /*link*/, const link_peer& /*peer*/) override {
-        check_due_ = {};
+        note_link();
     }
 
-    void link_down(net::monotonic_time /*now*/, link_id /*link*/) noexcept override { check_due_ = {}; }
+    void link_down(net::monotonic_time /*now*/, link_id /*link*/) noexcept override { note_link(); }
 
     void receive(net::monotonic_time /*now*/, link_id /*link*/,
                  const codec::received_frame& /*frame*/) override {}
@@ -117,6 +117,12 @@ private:
     void answer(net::monotonic_time now);
     /// Watches the data that absent members pin. Only for the shard of the ordinary objects.
     void check_absences(net::monotonic_time now, protocol_output& out);
+
+    void note_link() noexcept {
+        check_due_ = {};
+        expiry_.note_link();
+    }
+
     void report_late_renewals(net::monotonic_time now, protocol_output& out);
 
     gc_options options_;

@@ -82,7 +82,8 @@ inline void memory_census::report_shard() {
     }
     // A placed shard with garbage may be asleep, while others fill the memory.
     if (root_->accounts_.size() > 1) {
-        const int pressure = (is_above_bound() ? 1 : 0) + (needs_collection() ? 2 : 0) + (is_short() ? 4 : 0);
+        const int pressure = (is_above_bound() ? 1 : 0) + (needs_collection() ? 2 : 0) +
+                             (is_short() ? 4 : 0) + (has_excess_expired() ? 8 : 0);
         if ((pressure & ~std::exchange(root_->pressure_, pressure)) != 0) {
             std::ranges::for_each(root_->accounts_, [](account* each) { each->objects_.alert(); });
         }
@@ -267,7 +268,16 @@ void memory_census::account::record(std::size_t index, std::size_t bytes) {
 
 // --- Passes.
 
+void memory_census::note_overdue() noexcept {
+    root_->overdue_until_ = net::later(loop_.now(), std::chrono::minutes(1));
+    if (!root_->counts_expired_) {
+        root_->count_expired(true);
+        root_->objects_.alert();
+    }
+}
+
 void memory_census::count_expired(bool counts) noexcept {
+    counts = counts || loop_.now() < overdue_until_;
     if (std::exchange(counts_expired_, counts) != counts) {
         expired_bytes_ = 0;
         pass_ = {};

@@ -145,6 +145,19 @@ public:
     /// Makes the passes measure the expired objects, or stop that. Only for the census of the node.
     void count_expired(bool counts) noexcept;
 
+    [[nodiscard]] bool counts_expired() const noexcept { return counts_expired_; }
+
+    /// Makes the passes measure the expired objects for a while, since a shard cannot remove its own.
+    void note_overdue() noexcept;
+
+    /// True if the expired objects exceed gc_options::pinned_bytes_max, together with the removed ones.
+    [[nodiscard]] bool has_excess_expired() const noexcept {
+        return root_->expired_bytes_ > 0 && is_above_bound(root_->expired_bytes_);
+    }
+
+    /// True if expiry must not wait for all members.
+    [[nodiscard]] bool frees_early() const { return is_pressed() || has_excess_expired(); }
+
     /// The size of the expired objects at the last pass; 0 unless they are counted.
     [[nodiscard]] std::size_t expired_bytes() const noexcept { return expired_bytes_; }
 
@@ -217,6 +230,7 @@ private:
     type_totals types_;
     std::size_t expired_bytes_ = 0;
     bool counts_expired_ = false;
+    net::monotonic_time overdue_until_{};
 
     std::function<std::string()> obstacle_;
     net::monotonic_time pressed_until_{};

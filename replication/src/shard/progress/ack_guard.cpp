@@ -142,7 +142,8 @@ void ack_guard::receive_timestamp(const crdt::timestamp& latest) {
         return;
     }
     if (objects_.timestamps().accepts(latest, objects_.wall_time())) {
-        objects_.timestamps().receive(latest, objects_.wall_time());
+        // receive() would also advance the clock to the wall time, which may be unchecked.
+        objects_.timestamps().restore(latest);
     } else {
         ++refused_timestamps_;
     }

@@ -44,4 +44,12 @@ std::uint64_t settled_time::overlap() const {
     return times.empty() ? 0 : times[times.size() / 2];
 }
 
+bool settled_time::reaches_half() const {
+    const std::vector<node_id> nodes = others_.other_members();
+    const auto linked = static_cast<std::size_t>(
+        std::ranges::count_if(nodes, [this](node_id node) { return others_.is_linked(node); }));
+    const std::size_t own = others_.members().is_member(others_.members().self()) ? 1 : 0;
+    return 2 * (linked + own) >= nodes.size() + own;
+}
+
 } // namespace phoenix::replication

@@ -36,6 +36,9 @@ public:
     /// overlap every majority, and counts itself. So one of a pair needs no other.
     [[nodiscard]] std::uint64_t overlap() const;
 
+    /// True if this node and those that are linked to it are at least half of the members, so that overlap() advances.
+    [[nodiscard]] bool reaches_half() const;
+
 private:
     const object_store& objects_;
     const shard_membership& others_;

@@ -26,12 +26,20 @@ public:
 private:
     void time_stepped(std::chrono::microseconds amount) override {
         objects_.deadlines().time_stepped(amount);
+        // The timestamps of a newcomer move only in a handshake, together with those of its early writes.
+        if (const member_list& members = acks_.others().members();
+            objects_.stamp_lead().count() != 0 || (members.is_cluster() && members.closings().is_fresh())) {
+            objects_.stamp_lead() -= amount;
+        }
         if (amount.count() < 0) {
             acks_.time_stepped_back();
         }
     }
 
     bool time_judged(time_trust trust, std::optional<std::uint64_t> floor_us) override {
+        if (objects_.is_time_provisional() && trust != time_trust::provisional) {
+            objects_.stamp_lead() = {};
+        }
         objects_.deadlines().set_trust(trust);
         // A stamp from the future would win against later writes of other nodes. Those accept stamps up to this limit.
         const std::chrono::microseconds margin = objects_.timestamps().options().future_max / 2;

@@ -136,6 +136,10 @@ void object_store::expire_at(const object_type& type, std::string_view key, std:
     }
     std::unique_ptr<tentative_change> trial;
     if (is_restricted_ || key.size() > options_.key_bytes_max) [[unlikely]] {
+        // An undo would replace the state under the editor.
+        if (versions_.id_of(type) != type.id()) {
+            expect_closed(type, key);
+        }
         trial = begin_restricted_change(type, key);
     }
     unpacked_object& object = begin_change(type, key, nullptr);
@@ -592,7 +596,7 @@ void object_store::set_self(const crdt::replica_id& self) noexcept {
     PHOENIX_ASSERT(pending_.empty(), "pending changes are sent in the incarnation that made them",
                    pending_.size());
     self_ = self;
-    dots_ = {.writer = self};
+    dots_ = {.writer = self, .facts = &facts_};
     loans_ = {};
 }
 
@@ -658,6 +662,22 @@ void object_store::refuse_growth() const {
                 fmt::format("using an object: node {} has not read its directory yet: start node::run(), and "
                             "await node::until_directory_read() or node::caught_up()",
                             self_.node));
+}
+
+[[gnu::cold]] void object_store::refuse_inside_change(std::string_view call) {
+    throw_error(errc::invalid_request,
+                fmt::format("{} is not allowed inside update() or batch(), since it would send a "
+                            "part of their changes: make the call before or afterwards",
+                            call));
+}
+
+void object_store::expect_closed(const object_type& type, std::string_view key) const {
+    for (const open_change* each = open_change_; each != nullptr; each = each->outer_) {
+        if (&each->type_ == &type && each->key_ == key) {
+            throw_error(errc::invalid_request,
+                        "changing an object inside its own update(): use the editor of that call");
+        }
+    }
 }
 
 void object_store::check_unfrozen(std::string_view prefix) const {
@@ -884,7 +904,26 @@ bool object_store::tidy(std::size_t index) {
                            [&](unpacked_object& object) { return object.tidy(self_, delta_of(object)); });
 }
 
+bool object_store::settle_restarts(std::size_t index, std::uint64_t time) {
+    const crdt::reclaimer::scope deferring(reclaimer_);
+    return write_invisibly(index, [&](unpacked_object& object) {
+        return object.settle_restarts(self_, time, delta_of(object));
+    });
+}
+
 void object_store::remove(std::size_t index) {
+    expect_closed(at(index).type(), at(index).key());
+    remove_content(index);
+}
+
+void object_store::remove_hidden_value(const value_place& place) {
+    if (const stored_object* const found = objects_.find(place.type, place.key, place.hint);
+        found->has_restarts()) {
+        remove_content(found->index());
+    }
+}
+
+void object_store::remove_content(std::size_t index) {
     unpacked_object& object = end_plain_change(working_set_->admit(objects_.at(index)));
     check_change(object.type(), object.key());
     note_pending(object);

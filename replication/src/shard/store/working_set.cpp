@@ -166,7 +166,8 @@ const stored_object* working_set::pack_if_small(unpacked_object& object) {
         return nullptr;
     }
     object.rejected_bytes_ = static_cast<std::uint32_t>(owned);
-    if (owned > packable_heap_bytes_max) {
+    // The functions for packed objects would show the content that a restart hides.
+    if (owned > packable_heap_bytes_max || object.has_restarts()) {
         return nullptr;
     }
     object.write_state(buffer_);

@@ -145,6 +145,18 @@ public:
         return fold_counters({.here = here, .ended = &ended});
     }
 
+    /// See detail/masks.hpp.
+    [[gnu::cold]] Derived remove_masked(const replica_id& here, const Derived& mask)
+        requires detail::foldable_store<Store>
+    {
+        join(mask);
+        Derived delta = fold_counters(
+            {.here = here, .mask = &mask.context_, .context = &context_, .counters_left = SIZE_MAX});
+        // The mask's floors are gone, so its context says it all.
+        delta.context_.join(mask.context_);
+        return delta;
+    }
+
     // --- The requirements of `sliceable` (slice.hpp), for stores that have keys.
 
     [[nodiscard]] bool is_large(slice_purpose purpose) const {

@@ -8,6 +8,27 @@ namespace phoenix::crdt::detail {
 
 class causal_edit {
 public:
+    /// Marks a map whose entry is being edited. Another change of the map could move or free that entry.
+    class open_entry {
+    public:
+        open_entry(causal_edit& edit, const void* map) : edit_(edit), map_(map), outer_(edit.open_) {
+            edit.expect_closed(map);
+            edit.open_ = this;
+        }
+
+        open_entry(const open_entry&) = delete;
+        open_entry& operator=(const open_entry&) = delete;
+
+        ~open_entry() { edit_.open_ = outer_; }
+
+    private:
+        friend causal_edit;
+
+        causal_edit& edit_;
+        const void* map_;
+        const open_entry* outer_;
+    };
+
     causal_edit(causal_context& context, dot_source store, const replica_id& here,
                 causal_context& delta_context)
         : context_(context), store_(store), delta_context_(delta_context), here_(context.slot_of(here)),
@@ -61,6 +82,13 @@ public:
     /// removed dots from the state. These dots are added to the delta's context, so that receivers remove them too.
     [[gnu::cold]] void finish_broken(dot_source delta_store);
 
+    /// Throws errc::invalid_operation if an entry of this map is being edited.
+    void expect_closed(const void* map) const {
+        if (open_ != nullptr) [[unlikely]] {
+            expect_other(map);
+        }
+    }
+
     [[nodiscard]] replica_slot here() const noexcept { return here_; }
 
     [[nodiscard]] const causal_context& context() const noexcept { return context_; }
@@ -77,6 +105,7 @@ private:
         }
     }
 
+    void expect_other(const void* map) const;
     void tell_many_removed(const dot_list& dots);
 
     /// True if the store had a dot of the writer when the edit began. Precondition: nothing has been minted since.
@@ -89,6 +118,7 @@ private:
     replica_slot here_;
     replica_slot delta_here_;
     std::uint64_t last_minted_ = 0;
+    const open_entry* open_ = nullptr;
 };
 
 } // namespace phoenix::crdt::detail

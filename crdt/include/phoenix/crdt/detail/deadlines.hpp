@@ -1,4 +1,4 @@
-// The deadlines of an expiring state (expiring.hpp), and their spares.
+// The deadlines of an expiring state (expiring.hpp), their spares, and its restarts.
 //
 // Removing an object removes its deadline, so that nothing is left of it. A concurrent write survives the removal, and
 // would then last forever. So each write under a deadline leaves a *spare* of that deadline, under a new dot. The latest
@@ -6,15 +6,25 @@
 //
 // Deltas of different replicas arrive in any order, so no replica may replace the spare of another one, not even that
 // of its node's earlier incarnation: a third replica could get the replacement before the write, and remove it with the
-// object. tests/models/watermarks.py is a model of these rules.
+// object.
+//
+// A *restart* hides the content that an expired object had, for as long as a renewal of that content may be on its way.
+// It is *void* once such a renewal has arrived. The content that began afterwards has renewals, too. So each renewal
+// carries the time of the first renewal of its content, which for the old content precedes the old deadline. A restart
+// also hides the renewals of that content which had ended. They must stay, since they can make an earlier restart void.
+// tests/models has models of these rules.
 #pragma once
 
 #include <phoenix/crdt/detail/dotted_values.hpp>
 #include <phoenix/crdt/dot_vector.hpp>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <limits>
+#include <memory>
+#include <span>
 #include <vector>
 
 namespace phoenix::crdt::detail {
@@ -27,21 +37,51 @@ enum class deadline_kind : std::uint8_t {
     /// Any later deadline. It can arrive before the data for which it is meant.
     renewal,
     spare,
+    restart,
 };
 
 struct deadline_entry {
     deadline_kind kind = deadline_kind::initial;
+    /// For a restart, the time at which it was made.
     std::uint64_t time = no_expiry;
+    /// For a renewal, the time of the first one that led to it; 0 if that is unknown. For a restart, the deadline that
+    /// had passed. Otherwise 0.
+    std::uint64_t since = 0;
 
     friend bool operator==(const deadline_entry&, const deadline_entry&) = default;
 
     /// The time is written plus 1, so that `no_expiry` takes one byte.
     void write(byte_writer& out) const {
-        out.write_varint(static_cast<std::uint64_t>(kind));
+        out.write_varint(since << 2U | static_cast<std::uint64_t>(kind));
         out.write_varint(time + 1);
     }
 
     [[nodiscard]] static deadline_entry read(byte_reader& in);
+};
+
+/// An entry of any kind. A restart has no plain form.
+struct general_deadline : deadline_entry {
+    /// The encoded mask (masks.hpp) of a restart; otherwise null.
+    std::shared_ptr<const std::vector<std::byte>> mask = {};
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
+        return mask != nullptr ? meter(*mask) : 0;
+    }
+
+    friend bool operator==(const general_deadline& a, const general_deadline& b) noexcept;
+
+    void write(byte_writer& out) const;
+    [[nodiscard]] static general_deadline read(byte_reader& in);
+};
+
+/// Valid until the deadlines change.
+struct restart_view {
+    dot by;
+    std::uint64_t time = 0;
+    /// The deadline that had passed.
+    std::uint64_t passed = 0;
+    std::span<const std::byte> mask;
+    bool is_void = false;
 };
 
 /// The plain form (plain_form.hpp) of `deadlines`. Its functions have the same results.
@@ -68,14 +108,15 @@ class deadlines {
 public:
     /// Returns the deadline that applies; `no_expiry` if there is none.
     [[nodiscard]] std::uint64_t latest() const noexcept {
-        const dot_fun<deadline_entry>& all = entries_.store().values();
-        return all.size() == 1 ? all.begin()->value.time : latest_of_many();
+        const dot_fun<general_deadline>& all = entries_.store().values();
+        return all.size() == 1 && all.begin()->value.kind != deadline_kind::restart ? all.begin()->value.time
+                                                                                    : latest_of_many();
     }
 
-    /// True if there is neither a deadline nor a spare.
+    /// True if there is no entry of any kind.
     [[nodiscard]] bool empty() const noexcept { return entries_.store().empty(); }
 
-    /// True if there is no deadline other than spares. A removal, but no other change, makes this true again.
+    /// True if there is no entry other than spares. A removal, but no other change, makes this true again.
     [[nodiscard]] bool has_only_spares() const noexcept;
 
     /// True if there is a renewal, and `joined` has the writes of all other replicas that have set a deadline. So the
@@ -84,10 +125,32 @@ public:
 
     [[nodiscard]] bool has_renewal_of(node_id node) const noexcept;
 
-    /// Replaces all deadlines and spares by `no_expiry`, for an object that starts anew.
+    [[nodiscard]] bool has_restarts() const noexcept {
+        return std::ranges::any_of(entries_.store().values(), [](const auto& each) {
+            return each.value.kind == deadline_kind::restart;
+        });
+    }
+
+    /// Returns the restarts in the order of their dots.
+    [[nodiscard]] std::vector<restart_view> restarts() const;
+
+    /// Returns the time of the latest restart; 0 if there is none.
+    [[nodiscard]] std::uint64_t latest_restart() const noexcept;
+
+    /// Replaces all entries by `no_expiry`, for an object that starts anew.
     void start(const replica_id& here, deadlines& delta);
 
-    /// Replaces the deadlines, but no spare.
+    /// Like start(), but keeps the entries that clear_visible() keeps. Adds a restart at `now` unless `mask` is empty.
+    void restart(const replica_id& here, std::uint64_t now, std::vector<std::byte> mask, deadlines& delta);
+
+    /// Removes the restarts up to this time, and the renewals that those in force hide.
+    void drop_restarts(const replica_id& here, std::uint64_t time, deadlines& delta);
+
+    /// Replaces the mask of each restart by convert(mask), for another version of the type.
+    void convert_masks(const std::function<std::vector<std::byte>(std::span<const std::byte>)>& convert);
+
+    /// Replaces the deadlines and the void restarts, but no spare and no hidden renewal. So the same restarts stay in
+    /// force.
     void renew(const replica_id& here, std::uint64_t time, deadlines& delta);
     void renew(const replica_id& here, std::uint64_t time, plain_deadlines& delta);
 
@@ -97,6 +160,9 @@ public:
     void leave_spare(const replica_id& here, plain_deadlines& delta);
 
     void clear(const replica_id& here, deadlines& delta);
+
+    /// Removes everything but the restarts that are in force, and the hidden renewals.
+    void clear_visible(const replica_id& here, deadlines& delta);
 
     /// For an object that shows nothing. Removes everything but the renewals of other replicas, whose data may still be
     /// on its way.
@@ -148,11 +214,15 @@ private:
     [[nodiscard]] bool is_unwritten() const noexcept { return entries_.context().slot_count() == 0; }
 
     [[nodiscard, gnu::pure]] std::uint64_t latest_of_many() const noexcept;
+    /// Returns a predicate for the entries that clear_visible() removes.
+    [[nodiscard]] auto visible_entries() const;
+    template <class Delta>
+    void renew_beside_restarts(const replica_id& here, std::uint64_t time, Delta& delta);
     void join_written(const deadlines& theirs);
     void write_written(byte_writer& out) const;
-    [[nodiscard]] static deadlines with(dotted_values<deadline_entry>&& entries);
+    [[nodiscard]] static deadlines with(dotted_values<general_deadline>&& entries);
 
-    dotted_values<deadline_entry> entries_;
+    dotted_values<general_deadline> entries_;
 };
 
 } // namespace phoenix::crdt::detail

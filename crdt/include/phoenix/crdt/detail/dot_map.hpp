@@ -70,6 +70,12 @@ public:
 
     [[nodiscard]] iterator end() const noexcept { return entries_.end(); }
 
+    [[nodiscard]] checked_iterator<iterator> checked_begin() const noexcept {
+        return entries_.checked_begin();
+    }
+
+    [[nodiscard]] const revision& revised() const noexcept { return entries_.revised(); }
+
     /// Precondition: the map is not empty.
     [[nodiscard]] const entry& front() const noexcept { return entries_.front(); }
 
@@ -335,11 +341,11 @@ private:
     {
         const std::size_t places = entries_.indices();
         // tidy() has nothing to find beyond the last entry with a floor.
-        std::size_t left = pass.ended != nullptr ? places : folding_.untidy;
+        std::size_t left = pass.is_tidying() ? folding_.untidy : places;
         for (std::size_t step = 0, index = folding_.next; step < places && left > 0; ++step, ++index) {
             index = index < places ? index : 0;
             const Store& store = entries_.at(index).store;
-            if (pass.ended != nullptr || store.may_tidy()) {
+            if (!pass.is_tidying() || store.may_tidy()) {
                 if (store.needs_fold(pass)) {
                     return static_cast<std::uint32_t>(index);
                 }

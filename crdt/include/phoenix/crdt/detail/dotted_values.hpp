@@ -62,15 +62,16 @@ public:
     };
 
     /// See causal::join_register() and causal::write_plainly().
-    bool join_register(const plain_causal<Value>& delta, causal_context& context) {
-        this->inner_.join_plain(context, delta, std::identity());
+    template <class Plain>
+    bool join_register(const plain_causal<Plain>& delta, causal_context& context) {
+        this->inner_.join_plain(context, delta, [](const Plain& value) { return Value{value}; });
         return true;
     }
 
-    template <class Predicate>
-    void write_plainly(causal_context& context, const replica_id& here, plain_causal<Value>& delta,
-                       const Predicate& is_replaced, const Value& value) {
-        this->inner_.replace_if(context, here, delta, is_replaced, Value(value), value);
+    template <class Plain, class Predicate>
+    void write_plainly(causal_context& context, const replica_id& here, plain_causal<Plain>& delta,
+                       const Predicate& is_replaced, const Plain& value) {
+        this->inner_.replace_if(context, here, delta, is_replaced, Value{value}, value);
     }
 
     /// In an order that may differ between replicas.
@@ -102,9 +103,10 @@ public:
         this->edit(here, delta, [&](auto values) { values.replace_if(is_replaced, value); });
     }
 
-    template <class Predicate>
-    void replace_if(const replica_id& here, plain_causal<Value>& delta, const Predicate& is_replaced,
-                    const Value& value) {
+    /// `Plain` is Value, or its base class.
+    template <class Plain, class Predicate>
+    void replace_if(const replica_id& here, plain_causal<Plain>& delta, const Predicate& is_replaced,
+                    const Plain& value) {
         this->write_plainly(here, delta, is_replaced, value);
     }
 

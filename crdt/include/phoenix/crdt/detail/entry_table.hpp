@@ -15,6 +15,7 @@
 #pragma once
 
 #include <phoenix/crdt/detail/blocks.hpp>
+#include <phoenix/crdt/detail/checked_iterator.hpp>
 #include <phoenix/crdt/detail/dot_index.hpp>
 #include <phoenix/crdt/detail/dot_store.hpp>
 #include <phoenix/crdt/detail/key_hash.hpp>
@@ -126,7 +127,7 @@ public:
 
     entry_table(entry_table&& other) noexcept
         : few_(std::move(other.few_)), tables_(std::move(other.tables_)),
-          size_(std::exchange(other.size_, 0)) {}
+          size_(std::exchange(other.size_, 0)), revision_(std::move(other.revision_)) {}
 
     entry_table& operator=(const entry_table& other) {
         if (this != &other) {
@@ -142,6 +143,7 @@ public:
         few_ = std::move(other.few_);
         tables_ = std::move(other.tables_);
         size_ = std::exchange(other.size_, 0);
+        revision_ = std::move(other.revision_);
         return *this;
     }
 
@@ -159,6 +161,13 @@ public:
     [[nodiscard]] iterator begin() const noexcept { return iterator(*this); }
 
     [[nodiscard]] iterator end() const noexcept { return {}; }
+
+    /// The iterator for the program. Its end is a default one.
+    [[nodiscard]] checked_iterator<iterator> checked_begin() const noexcept {
+        return {begin(), end(), size(), revision_};
+    }
+
+    [[nodiscard]] const revision& revised() const noexcept { return revision_; }
 
     [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
         if (tables_ == nullptr) {
@@ -210,7 +219,7 @@ public:
                 page.offer(upper_half(hash_of(each.key)), &each);
             }
         }
-        return page.finish<entry>(visit);
+        return page.finish<entry>(revision_.guard(visit));
     }
 
     /// Prefetches the entries of the next few keys, starting with `key_of(*next)`, so that their cache misses overlap.
@@ -250,7 +259,8 @@ public:
     [[nodiscard]] added append_to_few(Key key) {
         entry& here = few_.grow();
         here.key = std::move(key);
-        return {here, static_cast<std::uint32_t>(size_++), true};
+        revision_.advance();
+        return {here, size_++, true};
     }
 
     /// Preconditions: the key is absent, and `store` is not empty.
@@ -277,6 +287,7 @@ public:
             tables_->list_hole(index);
         }
         --size_;
+        revision_.advance();
     }
 
     [[nodiscard]] bool has_dot_index() const noexcept {
@@ -468,6 +479,7 @@ private:
         }
         in.by_key.insert(hash, index);
         ++size_;
+        revision_.advance();
         return {here, index, true};
     }
 
@@ -493,7 +505,7 @@ private:
     [[gnu::noinline]] void index_dots() noexcept;
 
     [[nodiscard]] bool has_many_holes() const noexcept {
-        return tables_->entries.size() > 2 * size_ + most_scanned;
+        return tables_->entries.size() > 2 * size() + most_scanned;
     }
 
     /// Unless the table is small enough to be rebuilt, gives up two places for each removed key.
@@ -505,7 +517,8 @@ private:
 
     one_or_many<entry> few_;
     reclaimed_ptr<tables> tables_;
-    std::size_t size_ = 0;
+    std::uint32_t size_ = 0;
+    revision revision_;
 };
 
 // Not defaulted, because g++ 16 cannot explicitly instantiate a defaulted destructor.

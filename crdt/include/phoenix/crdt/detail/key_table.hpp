@@ -4,6 +4,7 @@
 // A large table grows one segment at a time (hash_segments.hpp), and is freed by a reclaimer.
 #pragma once
 
+#include <phoenix/crdt/detail/checked_iterator.hpp>
 #include <phoenix/crdt/detail/hash_segments.hpp>
 #include <phoenix/crdt/detail/key_hash.hpp>
 #include <phoenix/crdt/memory.hpp>
@@ -150,7 +151,8 @@ public:
         : only_(other.only_), many_(other.many_ ? make_reclaimed<tables>(*other.many_) : nullptr) {}
 
     key_table(key_table&& other) noexcept
-        : only_(std::exchange(other.only_, std::nullopt)), many_(std::move(other.many_)) {}
+        : only_(std::exchange(other.only_, std::nullopt)), many_(std::move(other.many_)),
+          revision_(std::move(other.revision_)) {}
 
     key_table& operator=(const key_table& other) {
         if (this != &other) {
@@ -162,6 +164,7 @@ public:
     key_table& operator=(key_table&& other) noexcept {
         only_ = std::exchange(other.only_, std::nullopt);
         many_ = std::move(other.many_);
+        revision_ = std::move(other.revision_);
         return *this;
     }
 
@@ -176,6 +179,11 @@ public:
     }
 
     [[nodiscard]] iterator end() const noexcept { return iterator(); }
+
+    /// The iterator for the program. Its end is a default one.
+    [[nodiscard]] checked_iterator<iterator> checked_begin() const noexcept {
+        return {begin(), end(), size(), revision_};
+    }
 
     [[nodiscard]] const Entry* find(sought<Key> key) const {
         if (!many_) {
@@ -200,7 +208,7 @@ public:
         } else if (only_) {
             page.offer(tag_of(*only_), &*only_);
         }
-        return page.finish<Entry>(visit);
+        return page.finish<Entry>(revision_.guard(visit));
     }
 
     [[nodiscard]] bool contains(sought<Key> key) const { return find(key) != nullptr; }
@@ -209,6 +217,7 @@ public:
     std::pair<Entry&, bool> insert(const Entry& added) {
         if (!many_) {
             if (!only_) {
+                revision_.advance();
                 return {only_.emplace(added), true};
             }
             if (key_equal<Key>()(key_of(*only_), key_of(added))) {
@@ -218,15 +227,20 @@ public:
         }
         table* in = &many_->segments.of(many_->segments.is_split() ? tag_of(added) : 0);
         if (is_full(*in) && !in->contains(added)) [[unlikely]] {
+            revision_.advance();
             in = &make_room(tag_of(added));
         }
         const auto [index, is_new] = in->insert(added);
-        many_->size += is_new ? 1 : 0;
+        if (is_new) {
+            ++many_->size;
+            revision_.advance();
+        }
         // Safe: the set's entries are not const objects. The set returns them as const only to protect their keys.
         return {const_cast<Entry&>(*index), is_new};
     }
 
     bool erase(sought<Key> key) {
+        revision_.advance();
         if (many_) {
             const wanted probe(key);
             const std::size_t erased = many_->segments.of(upper_half(probe.hashed)).erase(probe);
@@ -242,6 +256,7 @@ public:
 
     template <class Predicate>
     std::size_t erase_if(Predicate unwanted) {
+        revision_.advance();
         if (many_) {
             const std::size_t before = many_->size;
             for (table& in : many_->segments) {
@@ -267,6 +282,7 @@ public:
         if (entries <= 1 || (many_ && (entries <= many_->size || many_->segments.is_split()))) {
             return;
         }
+        revision_.advance();
         if (!many_) {
             auto made = make_reclaimed<tables>();
             made->segments.of(0).reserve(entries);
@@ -338,6 +354,7 @@ private:
 
     std::optional<Entry> only_;
     reclaimed_ptr<tables> many_;
+    revision revision_;
 };
 
 } // namespace phoenix::crdt::detail

@@ -94,7 +94,7 @@ public:
 
     using operation = std::variant<typename operations::append, typename operations::trim>;
 
-    struct iterator {
+    struct unchecked_iterator {
         using value_type = Entry;
         using difference_type = std::ptrdiff_t;
         using iterator_category = std::bidirectional_iterator_tag;
@@ -103,26 +103,32 @@ public:
 
         [[nodiscard]] const Entry* operator->() const { return &**this; }
 
-        iterator& operator++() noexcept { return *this = {log, std::next(at)}; }
+        unchecked_iterator& operator++() noexcept { return *this = {log, std::next(at)}; }
 
-        iterator& operator--() noexcept { return *this = {log, std::prev(at)}; }
+        unchecked_iterator& operator--() noexcept { return *this = {log, std::prev(at)}; }
 
-        iterator operator++(int) noexcept { return {log, at++}; }
+        unchecked_iterator operator++(int) noexcept { return {log, at++}; }
 
-        iterator operator--(int) noexcept { return {log, at--}; }
+        unchecked_iterator operator--(int) noexcept { return {log, at--}; }
 
-        friend bool operator==(const iterator&, const iterator&) = default;
+        friend bool operator==(const unchecked_iterator&, const unchecked_iterator&) = default;
 
         const log_store* log = nullptr;
         std::set<timed_position>::const_iterator at = {};
     };
 
+    using iterator = checked_iterator<unchecked_iterator>;
+
     [[nodiscard]] std::size_t size() const noexcept { return order_.size(); }
 
     /// Iterates from the oldest entry to the newest. Valid until the map changes.
-    [[nodiscard]] iterator begin() const noexcept { return {this, order_.begin()}; }
+    [[nodiscard]] iterator begin() const noexcept {
+        return {{this, order_.begin()}, {this, order_.end()}, size(), this->inner_.revised()};
+    }
 
-    [[nodiscard]] iterator end() const noexcept { return {this, order_.end()}; }
+    [[nodiscard]] iterator end() const noexcept {
+        return {{this, order_.end()}, {this, order_.end()}, 0, this->inner_.revised()};
+    }
 
     void explain(explanation& facts, const causal_context& /*context*/) const {
         for (const timed_position& each : order_) {

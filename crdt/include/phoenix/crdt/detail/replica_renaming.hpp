@@ -1,5 +1,5 @@
 // Gives replicas other incarnations in the encodings that a thread writes. Decoding the result yields the state that the
-// same writes would have produced under the new names.
+// same writes would have produced under the new names. Their timestamps can be moved in the same way.
 //
 //   const replica_renaming renaming{{{{1, 10}, 500}}};
 //   const replica_renaming::scope renamed(renaming);
@@ -40,8 +40,19 @@ struct replica_renaming {
         return current == nullptr ? replica : (*current)(replica);
     }
 
+    /// Returns the moved wall time of a timestamp. 0 stands for no time, and stays.
+    [[nodiscard]] std::uint64_t moved(std::uint64_t wall_us) const noexcept;
+
+    [[nodiscard]] static std::uint64_t encoded_time(std::uint64_t wall_us) noexcept {
+        return current == nullptr ? wall_us : current->moved(wall_us);
+    }
+
+    [[nodiscard]] bool empty() const noexcept { return incarnations.empty() && time_shift_us == 0; }
+
     /// The replicas, with their new incarnations.
     std::vector<std::pair<replica_id, std::uint64_t>> incarnations;
+
+    std::int64_t time_shift_us = 0;
 
     /// The user's own types encode replicas, too, and could not pass a renaming on.
     static constinit thread_local const replica_renaming* current;

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <phoenix/crdt/detail/causal.hpp>
+#include <phoenix/crdt/detail/checked_iterator.hpp>
 #include <phoenix/crdt/detail/sequence_tree.hpp>
 #include <phoenix/crdt/detail/sequence_values.hpp>
 #include <phoenix/crdt/slice.hpp>
@@ -115,6 +116,7 @@ protected:
     /// The last element that was inserted into this copy, which is neither compared nor encoded. It lets the next one
     /// continue the run, whereas `seen_` cannot tell whether a higher number was collected.
     dot last_inserted_;
+    revision revision_;
 
 private:
     template <class...>
@@ -153,6 +155,7 @@ void sequence_state<Derived, Value>::merge(const Derived& theirs, Derived* fresh
     if (static_cast<const sequence_state*>(&theirs) == this) {
         return;
     }
+    revision_.advance();
     if (is_bottom()) {
         const dot own = last_inserted_;
         *this = static_cast<const sequence_state&>(theirs);
@@ -210,6 +213,7 @@ void sequence_state<Derived, Value>::merge(const Derived& theirs, Derived* fresh
 template <class Derived, class Value>
 Derived sequence_state<Derived, Value>::erase_spans(const std::vector<sequence_span>& spans) {
     Derived delta;
+    revision_.advance();
     for (sequence_span span : spans) {
         tree_.erase(span.slot(), span.counters(), [&](interval part) { values_.erase(span.slot(), part); });
         span.live = false;

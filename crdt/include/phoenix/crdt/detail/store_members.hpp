@@ -57,10 +57,15 @@ concept resets_to_empty = requires { requires Store::editor::resets_to_empty; };
 /// A call of tidy() or fold() (gc.hpp), on its way through nested stores.
 struct fold_pass {
     replica_id here;
-    /// Null for tidy().
+    /// Only for fold().
     const dot_vector* ended = nullptr;
+    /// Only for remove_masked() (masks.hpp): the dots of the mask, and the context of the state.
+    const causal_context* mask = nullptr;
+    const causal_context* context = nullptr;
     /// The number of counters that may still be changed. It bounds the size of the delta.
     std::size_t counters_left = 4096;
+
+    [[nodiscard]] bool is_tidying() const noexcept { return ended == nullptr && mask == nullptr; }
 };
 
 /// A store that is or contains a counter. If needs_fold(pass) is true, its editor's fold(pass) has something to do.

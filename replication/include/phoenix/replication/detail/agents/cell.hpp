@@ -180,7 +180,10 @@ public:
         void update(body& target, [[maybe_unused]] std::uint64_t now, body& target_delta,
                     Change& change) const {
             if constexpr (can_expire) {
-                target.update(here, now, target_delta, change);
+                if (!target.exists(now)) {
+                    target.restart(here, now, target_delta);
+                }
+                target.update_existing(here, target_delta, change);
             } else {
                 change(target, target_delta);
             }
@@ -238,6 +241,12 @@ public:
         requires can_expire
     {
         return with_body(body_.expire_at(here, time));
+    }
+
+    cell settle_restarts(const crdt::replica_id& here, std::uint64_t time)
+        requires can_expire
+    {
+        return with_body(body_.settle_restarts(here, time));
     }
 
     cell remove_all(const crdt::replica_id& here)

@@ -13,6 +13,7 @@
 #pragma once
 
 #include <phoenix/crdt/detail/value_limit.hpp>
+#include <phoenix/crdt/detail/writer_facts.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/memory.hpp>
 #include <phoenix/crdt/register.hpp>
@@ -33,6 +34,7 @@
 #include <phoenix/replication/type_registry.hpp>
 
 #include <algorithm>
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -73,10 +75,66 @@ struct value_place {
     std::uint64_t now;
     /// clear() takes effect only at the end of the call, or a later write in it would lose the object's deadline.
     bool is_cleared = false;
+    /// True if the next write is the result of an edit.
+    bool is_edit = false;
 };
 
 class object_store {
 public:
+    /// Marks the call of a function that edits an object. Its editor refers to the state and to the pending delta, so
+    /// no batch may be closed, and no other editor may change that object. Throws errc::invalid_request for the latter.
+    class open_change {
+    public:
+        open_change(object_store& store, const object_type& type, std::string_view key)
+            : store_(store), type_(type), key_(key), outer_(store.open_change_) {
+            if (outer_ != nullptr) [[unlikely]] {
+                store.expect_closed(type, key);
+                was_masked_ = std::exchange(store.facts_.is_masked, false);
+            }
+            store.open_change_ = this;
+        }
+
+        open_change(const open_change&) = delete;
+        open_change& operator=(const open_change&) = delete;
+
+        ~open_change() {
+            store_.open_change_ = outer_;
+            store_.facts_.is_masked = was_masked_;
+        }
+
+    private:
+        friend object_store;
+
+        object_store& store_;
+        const object_type& type_;
+        std::string_view key_;
+        const open_change* outer_;
+        bool was_masked_ = false;
+    };
+
+    /// Marks the call of node::batch(). Its changes are kept together, even if it throws.
+    class open_batch {
+    public:
+        explicit open_batch(object_store& store) noexcept
+            // The memory limit must not stop a batch halfway.
+            : store_(store), allowed_excess_(store.allow_excess(!store.is_memory_full())) {
+            ++store.open_batches_;
+        }
+
+        open_batch(const open_batch&) = delete;
+        open_batch& operator=(const open_batch&) = delete;
+
+        ~open_batch() {
+            --store_.open_batches_;
+            store_.allow_excess(allowed_excess_);
+            store_.keep_together();
+        }
+
+    private:
+        object_store& store_;
+        bool allowed_excess_;
+    };
+
     /// `types` must outlive the store. `self` is the origin of local changes.
     object_store(const type_registry& types, const crdt::replica_id& self, const store_options& options = {});
 
@@ -109,10 +167,11 @@ public:
     /// storage_full, unsupported_type or limit_exceeded if the node cannot accept a change of this object.
     template <class T, class Edit>
     void edit(std::string_view key, Edit&& edit) {
-        change_object<T>(types_.at<T>(), key, nullptr,
-                         [&](unpacked_object& /*object*/, T& state, T& pending) {
-                             crdt::edit(state, std::as_const(self_), pending, std::forward<Edit>(edit));
-                         });
+        const object_type& type = types_.at<T>();
+        const open_change editing(*this, type, key);
+        change_object<T>(type, key, nullptr, [&](unpacked_object& /*object*/, T& state, T& pending) {
+            crdt::edit(state, std::as_const(self_), pending, std::forward<Edit>(edit));
+        });
     }
 
     /// Calls change(state, self), which changes the state and returns its delta:
@@ -125,16 +184,30 @@ public:
             static_assert(false, "change() expects a function that returns the delta of its change, as in "
                                  "`return counter.increment(self);`: add `return`, or use edit()");
         } else {
-            change_object<T>(types_.at<T>(), key, nullptr,
-                             [&](unpacked_object& /*object*/, T& state, T& pending) {
-                                 note_pending_state<T>();
-                                 pending.join(std::forward<Change>(change)(state, std::as_const(self_)));
-                             });
+            const object_type& type = types_.at<T>();
+            const open_change editing(*this, type, key);
+            change_object<T>(type, key, nullptr, [&](unpacked_object& /*object*/, T& state, T& pending) {
+                note_pending_state<T>();
+                pending.join(std::forward<Change>(change)(state, std::as_const(self_)));
+            });
         }
     }
 
     /// Sets the deadline of an object whose type is `expirable`. Throws like edit().
     void expire_at(const object_type& type, std::string_view key, std::uint64_t time);
+
+    /// Throws errc::invalid_request during an open_change or an open_batch. `call` must close a batch.
+    void expect_no_open_change(std::string_view call) const {
+        if (open_change_ != nullptr || open_batches_ != 0) [[unlikely]] {
+            refuse_inside_change(call);
+        }
+    }
+
+    /// True during an open_change. The flags of its object are then out of date.
+    [[nodiscard]] bool has_open_change() const noexcept { return open_change_ != nullptr; }
+
+    /// The facts that the types get with each local change. The parts of a node fill them in.
+    [[nodiscard]] crdt::detail::writer_facts& facts() noexcept { return facts_; }
 
     // --- The values of a plain_register_state T. The results are those of edit(), but a packed object stays packed.
 
@@ -149,6 +222,9 @@ public:
     [[nodiscard]] crdt::value_slot<Value> copy_value(const value_place& place) const {
         const stored_object* const found = objects_.find(place.type, place.key, place.hint);
         if (found == nullptr || place.is_cleared || found->is_removed() || found->deadline() <= place.now) {
+            if (!place.is_cleared) {
+                crdt::detail::expect_no_unloaded_value(&facts_);
+            }
             return crdt::value_slot<Value>();
         }
         if (stored_object::state_buffer room; found->is_packed()) {
@@ -169,6 +245,9 @@ public:
                                           ? find_plain_target(place)
                                           : nullptr;
         if (object != nullptr && !object->is_packed()) [[likely]] {
+            if (typed_object<T>::from(*object).state().is_masked()) [[unlikely]] {
+                return set_value_generally<T>(place, written);
+            }
             plain_change& change = begin_plain_change(*object);
             const notification<typed_object<T>> at_end{*this, static_cast<typed_object<T>&>(*object)};
             const crdt::dot_clock::scope writing(dots_);
@@ -198,6 +277,7 @@ public:
         change_expiring<T>(place.type, place.key, place.hint, place.now, [&](auto& value, auto& delta) {
             value.edit(self_, delta, [](auto editor) { editor.clear(); });
         });
+        remove_hidden_value(place);
     }
 
     /// Makes a local change to a packed object without unpacking it. Calls change(form, clock) with the plain form of
@@ -391,9 +471,15 @@ public:
     /// Returns a timestamp greater than any that this node has issued or accepted, for types that order writes by time.
     [[nodiscard]] crdt::timestamp stamp() { return stamp_at(wall_time()); }
 
-    [[nodiscard]] crdt::timestamp stamp_at(std::uint64_t wall_us) {
-        return clock_.now(std::min(wall_us, stamp_limit_us_));
+    [[nodiscard]] crdt::timestamp stamp_at(std::uint64_t wall_us) { return clock_.now(stamp_time(wall_us)); }
+
+    /// Returns the time that timestamps have at this wall time, unless a received one is later.
+    [[nodiscard]] std::uint64_t stamp_time(std::uint64_t wall_us) const noexcept {
+        return std::min(wall_us + static_cast<std::uint64_t>(stamp_lead_.count()), stamp_limit_us_);
     }
+
+    /// The amount by which timestamps are ahead of the wall time, until that is confirmed (node/early_writes.hpp).
+    [[nodiscard]] std::chrono::microseconds& stamp_lead() noexcept { return stamp_lead_; }
 
     /// Makes stamp() treat later wall times as `wall_us`. An empty value lifts the limit.
     void limit_stamps(std::optional<std::uint64_t> wall_us) noexcept {
@@ -568,9 +654,10 @@ public:
     /// The number of the first change that an observer still has to read, such as a removal that subscribers must see.
     [[nodiscard]] std::uint64_t first_change_in_use() const noexcept;
 
-    /// These four make a change that leaves the value as it is, without notifying observers. They return false if there
+    /// These five make a change that leaves the value as it is, without notifying observers. They return false if there
     /// is nothing to change, or if the object cannot be changed now.
     bool tidy(std::size_t index);
+    bool settle_restarts(std::size_t index, std::uint64_t time);
     bool fold(std::size_t index, const crdt::dot_vector& ended);
     bool take_over(std::size_t index, const crdt::replica_id& ended);
     bool give_rights(std::size_t index, const crdt::held_rights& gift);
@@ -665,9 +752,9 @@ private:
             // Without a deadline, the time does not matter.
             const std::uint64_t deadline = all.deadline();
             const std::uint64_t time = deadline == UINT64_MAX ? 0 : now ? *now : wall_time();
-            if constexpr (requires { all.start_anew(self_, pending); }) {
+            if constexpr (requires { all.restart(self_, time, pending); }) {
                 if (all.is_removed() || time >= deadline) {
-                    stored.start_anew(self_);
+                    stored.restart(self_, time);
                 }
                 all.update_existing(self_, pending, std::forward<Update>(update));
             } else {
@@ -679,8 +766,9 @@ private:
     template <class T, class Written>
     [[gnu::noinline]] void set_value_generally(const value_place& place, Written& written) {
         change_expiring<T>(place.type, place.key, place.hint, place.now, [&](auto& value, auto& delta) {
-            value.edit(self_, delta,
-                       [&](auto editor) { editor.set_slot(std::move(written.value), written.time); });
+            const crdt::timestamp time =
+                place.is_edit ? crdt::detail::time_of_edit(written.time) : written.time;
+            value.edit(self_, delta, [&](auto editor) { editor.set_slot(std::move(written.value), time); });
         });
     }
 
@@ -757,6 +845,12 @@ private:
     void update_restriction() noexcept;
     [[noreturn]] void refuse_growth() const;
     [[noreturn]] void refuse_early_call() const;
+    [[noreturn]] static void refuse_inside_change(std::string_view call);
+    /// Throws errc::invalid_request if there is an open_change of this object.
+    void expect_closed(const object_type& type, std::string_view key) const;
+    /// Keeps a renewal from bringing back a value that was cleared.
+    void remove_hidden_value(const value_place& place);
+    void remove_content(std::size_t index);
 
     void note_change(stored_object& object) noexcept {
         objects_.set_changed(object, ++changes_);
@@ -879,7 +973,12 @@ private:
     std::uint64_t outdated_changes_ = 0;
     std::vector<std::uint64_t> skipped_types_;
     std::uint64_t last_removal_ = 0;
-    crdt::dot_clock dots_{.writer = self_};
+    std::chrono::microseconds stamp_lead_{0};
+    /// The innermost one; null if there is none.
+    const open_change* open_change_ = nullptr;
+    std::size_t open_batches_ = 0;
+    crdt::detail::writer_facts facts_;
+    crdt::dot_clock dots_{.writer = self_, .facts = &facts_};
     dot_loans loans_;
     /// The type of the last loan; null if there was none.
     const object_type* lent_type_ = nullptr;

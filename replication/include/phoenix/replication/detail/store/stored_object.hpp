@@ -142,6 +142,9 @@ public:
         return std::uint64_t{changed_high_} << 32 | changed_low_;
     }
 
+    /// See crdt/expiring.hpp. An object with restarts is never packed.
+    [[nodiscard]] bool has_restarts() const noexcept;
+
 protected:
     stored_object() noexcept = default;
     ~stored_object() = default;
@@ -253,9 +256,10 @@ public:
     /// may be null.
     virtual void add_effect(pending_delta* earlier, object_delta& effect) = 0;
 
-    /// Calls these members of a crdt::expiring. They do nothing for other types. start_anew() is a step within
-    /// typed_object::change().
-    virtual void start_anew(const crdt::replica_id& here) = 0;
+    /// Calls these members of a crdt::expiring. They do nothing for other types. restart() is a step within
+    /// typed_object::change(). settle_restarts() returns true if it has made a change.
+    virtual void restart(const crdt::replica_id& here, std::uint64_t now) = 0;
+    virtual bool settle_restarts(const crdt::replica_id& here, std::uint64_t time, object_delta* effect) = 0;
     virtual void expire_at(const crdt::replica_id& here, std::uint64_t time, object_delta* effect) = 0;
 
     /// Only for a type with plain_codec::skip_value. The first is like expire_at(). The second writes the payload of the
@@ -269,6 +273,9 @@ public:
 
     /// Returns the deadlines of a crdt::expiring state; null for other types.
     [[nodiscard]] virtual const crdt::detail::deadlines* deadlines() const noexcept = 0;
+
+    /// Returns a copy for a client that does not know restarts. Precondition: has_restarts().
+    [[nodiscard]] virtual std::unique_ptr<unpacked_object> without_restarts() const = 0;
 
     /// True if readers see nothing. The store caches the result in is_removed().
     [[nodiscard]] virtual bool shows_nothing() const noexcept = 0;

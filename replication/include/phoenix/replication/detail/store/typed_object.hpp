@@ -279,10 +279,30 @@ public:
         }
     }
 
-    void start_anew([[maybe_unused]] const crdt::replica_id& here) override {
-        if constexpr (requires { state_.start_anew(here, state_); }) {
-            state_.start_anew(here, pending_->state);
+    void restart([[maybe_unused]] const crdt::replica_id& here, [[maybe_unused]] std::uint64_t now) override {
+        if constexpr (requires { state_.restart(here, now, state_); }) {
+            state_.restart(here, now, pending_->state);
         }
+    }
+
+    [[gnu::cold]] bool settle_restarts([[maybe_unused]] const crdt::replica_id& here,
+                                       [[maybe_unused]] std::uint64_t time,
+                                       [[maybe_unused]] object_delta* effect) override {
+        if constexpr (requires { state_.settle_restarts(here, time); }) {
+            return add_pending(state_.settle_restarts(here, time), effect);
+        }
+        return false;
+    }
+
+    [[nodiscard, gnu::cold]] std::unique_ptr<unpacked_object> without_restarts() const override {
+        std::unique_ptr<unpacked_object> made = create_empty();
+        T& visible = static_cast<typed_object&>(*made).state_;
+        if constexpr (requires { state_.without_restarts(); }) {
+            visible = state_.without_restarts();
+        } else {
+            visible.join(state_);
+        }
+        return made;
     }
 
     void expire_at([[maybe_unused]] const crdt::replica_id& here, [[maybe_unused]] std::uint64_t time,
