@@ -60,6 +60,14 @@ template <class Entries, class Predicate = decltype(is_any)>
     return has_deadline ? latest : no_expiry;
 }
 
+template <class Entries>
+[[nodiscard, gnu::noinline]] std::uint64_t latest_in(const deadlines& owner, const Entries& all) noexcept {
+    if (!owner.has_restarts()) [[likely]] {
+        return latest_among(all);
+    }
+    return latest_among(all, [&](const deadline_entry& entry) { return !is_hidden_among(all, entry); });
+}
+
 /// Returns `since` for a renewal. `restarted` is the time of the latest restart.
 template <class Entries, class Predicate = decltype(is_any)>
 [[nodiscard]] std::uint64_t first_renewal_among(const Entries& all, std::uint64_t restarted = 0,
@@ -137,10 +145,18 @@ general_deadline general_deadline::read(byte_reader& in) {
 
 std::uint64_t deadlines::latest_of_many() const noexcept {
     const auto& all = entries_.store().values();
-    if (!has_restarts()) [[likely]] {
-        return latest_among(all);
+    // The usual entries are a deadline and a spare.
+    if (all.size() == 2) [[likely]] {
+        const deadline_entry& first = all.begin()[0].value;
+        const deadline_entry& second = all.begin()[1].value;
+        if (first.kind == deadline_kind::spare && second.kind <= deadline_kind::renewal) {
+            return second.time;
+        }
+        if (second.kind == deadline_kind::spare && first.kind <= deadline_kind::renewal) {
+            return first.time;
+        }
     }
-    return latest_among(all, [&](const deadline_entry& entry) { return !is_hidden_among(all, entry); });
+    return latest_in(*this, all);
 }
 
 bool deadlines::has_only_spares() const noexcept {

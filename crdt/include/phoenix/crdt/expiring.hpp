@@ -167,6 +167,10 @@ public:
     /// has all renewals that must not be lost, and were made before that time.
     [[gnu::cold]] expiring settle_restarts(const replica_id& here, std::uint64_t time);
 
+    [[nodiscard]] bool has_restarts() const noexcept {
+        return masking_ != nullptr && deadline_.has_restarts();
+    }
+
     /// True if a restart is in force.
     [[nodiscard]] bool is_masked() const noexcept {
         return masking_ != nullptr && !masking_->restarts.empty();

@@ -1,7 +1,6 @@
 #include "shard/store/packed_object.hpp"
 
 #include <phoenix/config.hpp>
-#include <phoenix/crdt/detail/deadlines.hpp>
 #include <phoenix/replication/type_registry.hpp>
 
 #include <algorithm>
@@ -209,11 +208,6 @@ bool stored_object::write_content(crdt::byte_writer& out) const {
         write_state(out);
         return true;
     }
-}
-
-bool stored_object::has_restarts() const noexcept {
-    const crdt::detail::deadlines* const all = is_packed() ? nullptr : unpacked().deadlines();
-    return all != nullptr && all->has_restarts();
 }
 
 void stored_object::write_state(crdt::byte_writer& out) const {

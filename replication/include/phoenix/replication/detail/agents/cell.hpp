@@ -249,6 +249,12 @@ public:
         return with_body(body_.settle_restarts(here, time));
     }
 
+    [[nodiscard]] bool has_restarts() const noexcept
+        requires can_expire
+    {
+        return body_.has_restarts();
+    }
+
     cell remove_all(const crdt::replica_id& here)
         requires crdt::removable<body>
     {

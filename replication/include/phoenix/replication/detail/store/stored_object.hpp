@@ -274,6 +274,8 @@ public:
     /// Returns the deadlines of a crdt::expiring state; null for other types.
     [[nodiscard]] virtual const crdt::detail::deadlines* deadlines() const noexcept = 0;
 
+    [[nodiscard]] virtual bool has_restarts() const noexcept = 0;
+
     /// Returns a copy for a client that does not know restarts. Precondition: has_restarts().
     [[nodiscard]] virtual std::unique_ptr<unpacked_object> without_restarts() const = 0;
 
@@ -358,6 +360,10 @@ inline const unpacked_object& stored_object::unpacked() const noexcept {
 [[gnu::always_inline]] inline std::string_view stored_object::key() const noexcept {
     return is_packed() ? std::string_view(reinterpret_cast<const char*>(this + 1), key_bytes_)
                        : std::string_view(unpacked().key_);
+}
+
+inline bool stored_object::has_restarts() const noexcept {
+    return !is_packed() && unpacked().has_restarts();
 }
 
 inline std::uint64_t stored_object::deadline() const {

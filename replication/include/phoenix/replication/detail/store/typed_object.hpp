@@ -294,6 +294,13 @@ public:
         return false;
     }
 
+    [[nodiscard]] bool has_restarts() const noexcept override {
+        if constexpr (requires { state_.has_restarts(); }) {
+            return state_.has_restarts();
+        }
+        return false;
+    }
+
     [[nodiscard, gnu::cold]] std::unique_ptr<unpacked_object> without_restarts() const override {
         std::unique_ptr<unpacked_object> made = create_empty();
         T& visible = static_cast<typed_object&>(*made).state_;
