@@ -82,7 +82,7 @@ template <class Entries, class Predicate = decltype(is_any)>
         return first;
     }
     const writer_facts* const facts = writer_facts::current();
-    return facts != nullptr && facts->now ? std::max(facts->now(), restarted) : 0;
+    return std::max(facts != nullptr && facts->now ? facts->now() : 0, restarted);
 }
 
 /// The type of an entry in a delta of either form.
@@ -210,14 +210,15 @@ std::uint64_t deadlines::latest_restart() const noexcept {
 
 auto deadlines::visible_entries() const {
     std::vector<dot> kept;
-    for (const restart_view& each : restarts()) {
-        if (!each.is_void) {
-            kept.push_back(each.by);
+    for (const restart_view& restart : restarts()) {
+        if (restart.is_void) {
+            continue;
         }
-    }
-    for (const auto& each : entries_.store().values()) {
-        if (is_hidden_among(entries_.store().values(), each.value)) {
-            kept.push_back(entries_.context().expand(each.under));
+        kept.push_back(restart.by);
+        for (const auto& each : entries_.store().values()) {
+            if (is_hidden_by(each.value, {deadline_kind::restart, restart.time, restart.passed})) {
+                kept.push_back(entries_.context().expand(each.under));
+            }
         }
     }
     return [kept = std::move(kept)](const dot& by, const deadline_entry&) {
@@ -225,20 +226,40 @@ auto deadlines::visible_entries() const {
     };
 }
 
+std::vector<dot> deadlines::running_renewals() const {
+    std::vector<dot> found;
+    const writer_facts* const facts = writer_facts::current();
+    for (const auto& each : entries_.store().values()) {
+        if (each.value.kind == deadline_kind::renewal && facts != nullptr && facts->now &&
+            each.value.time > std::max(facts->now(), latest_restart())) {
+            found.push_back(entries_.context().expand(each.under));
+        }
+    }
+    return found;
+}
+
 void deadlines::start(const replica_id& here, deadlines& delta) {
+    const std::vector<dot> kept = running_renewals();
     entries_.replace_if(
-        here, delta.entries_, [](const dot&, const deadline_entry&) { return true; }, general_deadline());
+        here, delta.entries_,
+        [&](const dot& by, const deadline_entry&) { return !std::ranges::contains(kept, by); },
+        general_deadline());
 }
 
 void deadlines::restart(const replica_id& here, std::uint64_t now, std::vector<std::byte> mask,
                         deadlines& delta) {
     if (!mask.empty()) {
-        const general_deadline added{{deadline_kind::restart, now, latest()},
+        // An earlier restart may come from a faster clock. The renewals that it hides must not void this one.
+        const general_deadline added{{deadline_kind::restart, std::max(now, latest_restart()), latest()},
                                      std::make_shared<const std::vector<std::byte>>(std::move(mask))};
         entries_.replace_if(
             here, delta.entries_, [](const dot&, const deadline_entry&) { return false; }, added);
     }
-    entries_.replace_if(here, delta.entries_, visible_entries(), general_deadline());
+    const auto is_replaced = [is_visible = visible_entries(),
+                              kept = running_renewals()](const dot& by, const deadline_entry& entry) {
+        return is_visible(by, entry) && !std::ranges::contains(kept, by);
+    };
+    entries_.replace_if(here, delta.entries_, is_replaced, general_deadline());
 }
 
 void deadlines::drop_restarts(const replica_id& here, std::uint64_t time, deadlines& delta) {

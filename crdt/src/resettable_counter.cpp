@@ -35,13 +35,6 @@ namespace {
     return entry.is_sum() ? std::span(*entry.names) : std::span(&entry.share, entry.is_floor() ? 1U : 0U);
 }
 
-/// True if some floors may belong to a mask (expiring.hpp). A write must not carry out the removal for which they
-/// stand.
-[[nodiscard]] bool has_masked_floors() noexcept {
-    const detail::writer_facts* const facts = detail::writer_facts::current();
-    return facts != nullptr && facts->is_masked;
-}
-
 [[nodiscard]] std::string amounts_text(const counter_amounts& amounts) {
     return fmt::format("+{} -{}", amounts.plus, amounts.minus);
 }
@@ -292,7 +285,8 @@ bool resettable_counter_store::editor::try_add(std::int64_t amount) {
     }
     const replica_id writer = here();
     if (mine_.inner_.size() > (old != nullptr ? 1U : 0U) && mine_.has_floor_for(writer)) [[unlikely]] {
-        if (!has_masked_floors()) {
+        // The floor may belong to a mask (expiring.hpp), whose removal this write must not carry out.
+        if (!detail::writer_facts::is_masked_now()) {
             absorb_floors();
             old = mine_.find_share(edit_.here());
         }
@@ -373,8 +367,8 @@ void resettable_counter_store::editor::reset() {
             return each.value.is_share() && each.value.share == sum.share;
         });
     };
-    // This writer has no share left, so its own floors can go, too.
-    const bool drops_floors = !has_masked_floors();
+    // This writer has no share left, so its own floors can go, too, unless they may belong to a mask.
+    const bool drops_floors = !detail::writer_facts::is_masked_now();
     for (const entry& each : before) {
         if (each.value.is_sum()
                 ? has_anchor(each.value)

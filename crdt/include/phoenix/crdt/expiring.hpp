@@ -213,7 +213,7 @@ public:
 
     [[gnu::cold]] expiring remove_all(const replica_id& here) {
         expiring delta;
-        delta.value_ = value_.remove_all(here);
+        delta.value_ = remove_content(here);
         deadline_.clear(here, delta.deadline_);
         update_masking();
         return delta;
@@ -251,6 +251,10 @@ public:
     {
         expiring delta;
         delta.value_ = value_.forgotten(watermark);
+        // The dots of a mask are not in `value_`, but they were not removed either.
+        for (const detail::restart_view& each : deadline_.restarts()) {
+            delta.value_ = decode<T>(each.mask).forgotten(watermark, delta.value_);
+        }
         delta.deadline_ = deadline_.forgotten(watermark);
         return delta;
     }
@@ -469,6 +473,16 @@ private:
         return masking_.get();
     }
 
+    /// Removes the hidden content, too. That includes the writes that a mask names, but that have yet to arrive.
+    [[nodiscard]] T remove_content(const replica_id& here) {
+        if (!is_masked()) [[likely]] {
+            return value_.remove_all(here);
+        }
+        T delta = detail::remove_masked(value_, here, masking_->mask);
+        delta.join(value_.remove_all(here));
+        return delta;
+    }
+
     /// Removes the content of value(), or of a copy of it.
     [[nodiscard, gnu::cold]] T remove_visible(T& state, const replica_id& here) const {
         detail::writer_facts::set_masked(is_masked());
@@ -544,7 +558,7 @@ void expiring<T>::join(const expiring& theirs) {
 
 template <removable T>
 void expiring<T>::start_anew(const replica_id& here, expiring& delta) {
-    delta.value_.join(value_.remove_all(here));
+    delta.value_.join(remove_content(here));
     deadline_.start(here, delta.deadline_);
     update_masking();
 }
@@ -557,13 +571,9 @@ void expiring<T>::restart(const replica_id& here, std::uint64_t now, expiring& d
     if (doubted == 0 || facts == nullptr || facts->is_settled(doubted)) {
         return start_anew(here, delta);
     }
-    // Nobody can have renewed content that has never left this side of a partition. The removal of a large collection
-    // repeats the earlier ones, though, and so would include the masks.
-    bool is_unshared = is_masked() && masking_->restarts.size() >= restarts_kept &&
-                       !facts->may_have_spread(deadline_.latest_restart());
-    if constexpr (sliceable<T>) {
-        is_unshared = is_unshared && !value().is_large(slice_purpose::transfer);
-    }
+    // Nobody can have renewed content that has never left this side of a partition.
+    const bool is_unshared = is_masked() && masking_->restarts.size() >= restarts_kept &&
+                             !facts->may_have_spread(deadline_.latest_restart());
     std::vector<std::byte> mask;
     if (is_unshared) {
         masking_->effect = remove_visible(masking_->shown, here);

@@ -22,6 +22,7 @@
 #include <phoenix/crdt/detail/short_vector.hpp>
 #include <phoenix/crdt/detail/store_diff.hpp>
 #include <phoenix/crdt/detail/store_members.hpp>
+#include <phoenix/crdt/detail/writer_facts.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
@@ -575,8 +576,9 @@ void causal<Derived, Store>::write_content(byte_writer& out) const {
 
 template <class Derived, detail::dot_store Store>
 void causal<Derived, Store>::add_detached(const detail::dot_changes& changes, causal_context& removed) const {
-    if (detail::nested_keys(store_) == 0) {
-        // Repeating all earlier removals closes the gaps between the dots, so the delta has few intervals.
+    if (detail::nested_keys(store_) == 0 && !detail::writer_facts::is_masked_now()) {
+        // Repeating all earlier removals closes the gaps between the dots, so the delta has few intervals. Those of a
+        // mask (expiring.hpp) must not be repeated.
         removed.join(context_.without(live()));
     } else {
         changes.copy_detached(removed, context_);

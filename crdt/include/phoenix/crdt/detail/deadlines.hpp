@@ -137,7 +137,7 @@ public:
     /// Returns the time of the latest restart; 0 if there is none.
     [[nodiscard]] std::uint64_t latest_restart() const noexcept;
 
-    /// Replaces all entries by `no_expiry`, for an object that starts anew.
+    /// Replaces all entries by `no_expiry`, for an object that starts anew. On a node, the running renewals stay.
     void start(const replica_id& here, deadlines& delta);
 
     /// Like start(), but keeps the entries that clear_visible() keeps. Adds a restart at `now` unless `mask` is empty.
@@ -161,7 +161,7 @@ public:
 
     void clear(const replica_id& here, deadlines& delta);
 
-    /// Removes everything but the restarts that are in force, and the hidden renewals.
+    /// Removes everything but the restarts that are in force, and the renewals that they hide.
     void clear_visible(const replica_id& here, deadlines& delta);
 
     /// For an object that shows nothing. Removes everything but the renewals of other replicas, whose data may still be
@@ -214,6 +214,9 @@ private:
     [[nodiscard]] bool is_unwritten() const noexcept { return entries_.context().slot_count() == 0; }
 
     [[nodiscard, gnu::pure]] std::uint64_t latest_of_many() const noexcept;
+    /// Returns the renewals that have not ended by a node's clock. In an object that starts anew, they have overtaken
+    /// their data, and must still protect it.
+    [[nodiscard]] std::vector<dot> running_renewals() const;
     /// Returns a predicate for the entries that clear_visible() removes.
     [[nodiscard]] auto visible_entries() const;
     template <class Delta>

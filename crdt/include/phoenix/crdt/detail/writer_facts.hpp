@@ -15,6 +15,10 @@ struct writer_facts {
         return dot_clock::current != nullptr ? dot_clock::current->facts : nullptr;
     }
 
+    [[nodiscard]] static bool is_masked_now() noexcept {
+        return current() != nullptr && current()->is_masked;
+    }
+
     /// Sets `is_masked` in the facts of the present scope, if it has any.
     static void set_masked(bool is_masked) noexcept {
         if (writer_facts* const facts = current()) {
@@ -49,8 +53,7 @@ inline void expect_no_unloaded_value(const writer_facts* facts = writer_facts::c
 /// Returns the timestamp for the result of an edit. After a restart, the edit may build on a default in place of a hidden
 /// value. If a renewal brings that value back, it must win, so the result is dated decades earlier.
 [[nodiscard]] inline timestamp time_of_edit(const timestamp& time) noexcept {
-    const writer_facts* const facts = writer_facts::current();
-    return facts != nullptr && facts->is_masked ? timestamp{time.wall_us / 2, time.logical} : time;
+    return writer_facts::is_masked_now() ? timestamp{time.wall_us / 2, time.logical} : time;
 }
 
 } // namespace phoenix::crdt::detail
