@@ -286,6 +286,34 @@ BOOST_AUTO_TEST_CASE(a_paused_node_resumes_where_it_stopped) {
     BOOST_TEST(!here.told.ended.has_value());
 }
 
+BOOST_AUTO_TEST_CASE(a_suspended_machine_accepts_no_connection_until_it_wakes) {
+    progress later;
+    two here;
+    const std::uint64_t connections = here.all.counted().connections;
+    here.all.suspend(here.server, 2s);
+    here.client.here().spawn(talk(here.server.address().with_port(port), later));
+    BOOST_TEST(here.answers_in(1900ms) <= 1);
+    BOOST_TEST(here.all.counted().connections == connections);
+    BOOST_TEST(here.answers_in(5s) > 100);
+    BOOST_TEST(here.all.counted().connections == connections + 1);
+}
+
+BOOST_AUTO_TEST_CASE(a_sleep_counts_a_suspension_only_if_the_machine_notices_it) {
+    for (const auto& [kind, expected] :
+         {std::pair(sim::suspension::noticed, 70s), std::pair(sim::suspension::unnoticed, 80s)}) {
+        nanoseconds took{0};
+        sim::world all(1);
+        sim::node& machine = all.add_node();
+        const wall_time began = machine.here().wall_now();
+        machine.here().spawn(measure_sleep(all, 20s, took));
+        all.run_for(10s);
+        all.suspend_all(1min, kind);
+        all.run_for(2min);
+        BOOST_TEST(std::chrono::round<std::chrono::seconds>(took).count() == expected.count());
+        BOOST_TEST((machine.here().wall_now() - began) / 1s == 130);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(random_faults_do_not_shorten_an_explicit_pause) {
     two here(with([](sim::fault_plan& faults) {
         faults.pauses = {.every = 20ms, .shortest = 1ms, .longest = 2ms};

@@ -3,7 +3,9 @@
 
 #include <phoenix/net/time.hpp>
 
+#include <algorithm>
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 namespace phoenix::net::sim {
@@ -58,6 +60,24 @@ struct machine {
     nanoseconds uptime_offset{0};
     /// Error in the speed of the monotonic clock, in millionths; positive if it runs fast.
     std::int32_t clock_drift = 0;
+
+    /// The time that the monotonic clock shows while it stands still. Set only during a pause.
+    std::optional<monotonic_time> stopped_clock;
+
+    /// Returns the time that a process reads from the monotonic clock.
+    [[nodiscard]] monotonic_time read_clock(monotonic_time worlds) const noexcept {
+        return stopped_clock ? *stopped_clock : own_time(std::max(worlds, blocked_until));
+    }
+
+    void stop_clock(monotonic_time worlds) noexcept { stopped_clock = read_clock(worlds); }
+
+    /// Lets a stopped clock go on from the time that it shows.
+    void continue_clock(monotonic_time worlds) noexcept {
+        if (stopped_clock) {
+            uptime_offset += *stopped_clock - own_time(std::max(worlds, blocked_until));
+            stopped_clock.reset();
+        }
+    }
 
     [[nodiscard]] monotonic_time own_time(monotonic_time worlds) const noexcept {
         constexpr std::int64_t all = 1'000'000;

@@ -32,6 +32,7 @@ void node::start() {
         return;
     }
     machine& own = around_.at_machine(number_);
+    own.continue_clock(around_.now());
     if (!std::exchange(own.has_power, true)) {
         own.uptime_offset += world_core::first_time - own.own_time(around_.now());
     }

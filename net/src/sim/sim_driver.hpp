@@ -118,9 +118,7 @@ public:
 
     void wake() noexcept override;
 
-    [[nodiscard]] monotonic_time now() noexcept override {
-        return machine_.own_time(std::max(around_.now(), machine_.blocked_until));
-    }
+    [[nodiscard]] monotonic_time now() noexcept override { return machine_.read_clock(around_.now()); }
 
     [[nodiscard]] wall_time wall_now() noexcept override;
 

@@ -189,6 +189,21 @@ void world::pause(const node& who, nanoseconds time) {
     core_->begin_spell(who.number(), &machine::pauses, time);
 }
 
+void world::suspend(const node& who, nanoseconds time, suspension kind) {
+    pause(who, time);
+    if (kind == suspension::unnoticed) {
+        core_->at_machine(who.number()).stop_clock(core_->now());
+    }
+    isolate(who);
+    after(time, [this, &who] { rejoin(who); });
+}
+
+void world::suspend_all(nanoseconds time, suspension kind) {
+    for (const auto& each : nodes_) {
+        suspend(*each, time, kind);
+    }
+}
+
 void world::resume(const node& who) {
     core_->resume(who.number());
 }

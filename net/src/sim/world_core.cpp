@@ -150,6 +150,7 @@ void world_core::spells_ended(node_number who, spells machine::* kind) {
         return;
     }
     tell({.what = happening::resumed, .node = who});
+    at_machine(who).continue_clock(now_);
     if (std::exchange(at_machine(who).was_touched, false)) {
         touch(who);
     }

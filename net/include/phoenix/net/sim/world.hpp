@@ -286,6 +286,12 @@ struct stored_file {
 
 // --- The world.
 
+/// What the monotonic clock of a machine does during a suspension. The wall clock always goes on.
+enum class suspension : std::uint8_t {
+    noticed,  ///< it counts the time, as on a Linux machine that sleeps
+    unnoticed ///< it stands still, as in some virtual machines that their host pauses
+};
+
 class fault_injector;
 
 class world {
@@ -356,6 +362,10 @@ public:
     void start(node& who);
     /// Suspends the node's process. The kernel of its machine continues.
     void pause(const node& who, nanoseconds time);
+    /// Suspends the node's whole machine: it is paused and isolated for this time, and counted as such.
+    void suspend(const node& who, nanoseconds time, suspension kind = suspension::noticed);
+    /// Suspends all machines at once, as if they shared a host.
+    void suspend_all(nanoseconds time, suspension kind = suspension::noticed);
     /// Makes the node's process read late, and only a few bytes at a time.
     void slow_reader(const node& who, nanoseconds time);
     /// Ends pauses and slow reading of the node's process.
