@@ -14,6 +14,7 @@ RULES = {
     "clock": (
         r"\b\w*_clock\s*::\s*now\b",
         r"\b(?:clock_gettime|clock_getres|gettimeofday|timespec_get|nanosleep|clock_nanosleep|usleep|__rdtscp?)\b",
+        r"\bmachine_time\b",
         r"(?<![\w.>])time\s*\(\s*(?:nullptr|NULL|0|&\s*\w+)\s*\)",
         r"(?<![\w.>])clock\s*\(\s*\)",
     ),
@@ -41,6 +42,7 @@ RULES = {
 ALLOWED = {
     "net/src/uring/*": ("clock", "random"),
     "net/*/asio/*": ("clock", "random"),
+    "net/include/*/detail/machine_time.hpp": ("clock",),
     "net/src/kernel/machine.*": ("clock", "random"),
     "net/src/kernel/worker_pool.cpp": ("thread",),
     "replication/src/daemon/*": ("clock", "thread"),

@@ -4,8 +4,8 @@ Usage: cluster_time.py [SCHEDULES [FIRST_SEED]]
 
 The modelled code is in replication/src/cluster/clock_rules.cpp and clock_exchange.cpp. Two to five nodes have agreed on
 a time. They stop, start, lose links, and have their wall clocks set while they run. One node is faulty: it boots with
-a wrong clock, loses its disk, is suspended, or reports a wrong time. Each time is kept as its distance from the true
-time, in seconds. These properties are checked:
+a wrong clock, loses its disk, is suspended without noticing it, or reports a wrong time. Each time is kept as its
+distance from the true time, in seconds. These properties are checked:
 - early: no node that may delete keys is ahead of the true time, unless it had only the liar to ask.
 - rewound: no node agrees on a time before the last one at which all nodes ran.
 - apart: in the end, all honest nodes have one time, which is not provisional.
@@ -16,6 +16,7 @@ fails with that rule switched off. A passing run is not a proof.
 Simplifications: readings are exact and fresh, steady clocks do not drift, all nodes know the members, and a dispute
 lasts until every node has had a turn. A borrowed time is not saved, and the standing `founded` is left out.
 Memory never runs short (clock_poll::is_urgent). There is no liar in a cluster of two.
+Guests and operators are left out.
 """
 import itertools, random, sys
 from types import SimpleNamespace as Record

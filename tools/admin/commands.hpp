@@ -19,6 +19,7 @@ using action = std::function<exit_code()>;
 [[nodiscard]] action define_conflicts(CLI::App& command);
 [[nodiscard]] action define_diff(CLI::App& command);
 [[nodiscard]] action define_finalize_upgrade(CLI::App& command);
+[[nodiscard]] action define_correct_time(CLI::App& command);
 [[nodiscard]] action define_frames(CLI::App& command);
 [[nodiscard]] action define_get(CLI::App& command);
 [[nodiscard]] action define_health(CLI::App& command);

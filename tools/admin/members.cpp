@@ -1,4 +1,4 @@
-// phoenix-admin members, leave, repair and finalize-upgrade: commands that a node answers with one outcome.
+// phoenix-admin members, leave, repair, finalize-upgrade and correct-time: commands with a single outcome.
 #include "access.hpp"
 #include "daemon/number_options.hpp"
 
@@ -143,6 +143,19 @@ action define_finalize_upgrade(CLI::App& command) {
     return [options] {
         return report(options->ask(detail::members_command{members_verb::finalize_upgrade}),
                       "All members have converted their data.");
+    };
+}
+
+action define_correct_time(CLI::App& command) {
+    command.description(
+        "Move the cluster time to the wall clocks of the members, if these agree. Objects whose "
+        "deadlines it skips expire at once");
+    command.footer(change_statuses);
+    const auto options = std::make_shared<change_arguments>(command);
+    command.add_option("ADDRESS", options->address, address_help)->required();
+    return [options] {
+        return report(options->ask(detail::members_command{members_verb::correct_time}),
+                      "The cluster time follows the wall clocks.");
     };
 }
 

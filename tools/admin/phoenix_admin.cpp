@@ -26,7 +26,8 @@ int main(int argc, char** argv) {
           std::pair("raft", &define_raft), std::pair("backup", &define_backup),
           std::pair("verify", &define_verify), std::pair("repair", &define_repair),
           std::pair("diff", &define_diff), std::pair("conflicts", &define_conflicts),
-          std::pair("finalize-upgrade", &define_finalize_upgrade), std::pair("journal", &define_journal),
+          std::pair("finalize-upgrade", &define_finalize_upgrade),
+          std::pair("correct-time", &define_correct_time), std::pair("journal", &define_journal),
           std::pair("accept-rollback", &define_accept_rollback), std::pair("frames", &define_frames),
           std::pair("client-key", &define_client_key)}) {
         CLI::App* const command = app.add_subcommand(name);

@@ -24,6 +24,11 @@ class Rejected(Exception):
     """A write was refused and has changed nothing, or an object has a type that the copy or the member lacks."""
 
 
+def uptime():
+    """Like time.monotonic(), but also counts the seconds for which a Linux machine was suspended."""
+    return time.clock_gettime(time.CLOCK_BOOTTIME) if hasattr(time, "CLOCK_BOOTTIME") else time.monotonic()
+
+
 def split(column, ends):
     return [bytes(column[start:end]) for start, end in pairwise([0, *ends])]
 
@@ -39,9 +44,9 @@ class Session:
                 raise TypeError(f"expected types such as Counter() or Set(str), each in one form, found {crdt!r}")
         self.objects = {}  # by name: the type, the key and the decoded state
         self.tree = MerkleTree(cluster, secret, tree_only)
-        self.clock = 0, time.monotonic()  # a cluster time, and the moment at which it was read
+        self.clock = 0, uptime()  # a cluster time, and the moment at which it was read
         self.is_complete = False
-        self.last_frame_at = time.monotonic()
+        self.last_frame_at = uptime()
         self.partial_state = b""  # the beginning of a state that continues in the next frame
         self.overtaken = None  # during a repair: the names of the objects that have arrived since it began
         self.frames, self.calls = count(1), count(1)
@@ -71,7 +76,7 @@ class Session:
     def cluster_time_us(self):
         """Never goes back. It runs slightly slow between frames, so that it cannot drift ahead of the member's."""
         time_us, read_at = self.clock
-        return time_us + int((time.monotonic() - read_at) * 999_000)
+        return time_us + int((uptime() - read_at) * 999_000)
 
     def read(self, crdt, key):
         _, _, state = self.objects.get(self.tree.name(self._shared_id(crdt), to_bytes(key)), (None, None, None))
@@ -103,13 +108,13 @@ class Session:
         deadline = time.monotonic() + CATCH_UP_SECONDS_MAX
         while self.link.has_input() and time.monotonic() < deadline:
             self.poll()
-        if time.monotonic() - self.last_frame_at > SILENCE_SECONDS_MAX:
+        if uptime() - self.last_frame_at > SILENCE_SECONDS_MAX:
             raise TimeoutError("the member is silent, so the copy may be stale")
 
     def poll(self):
         """Waits for a frame, normally at most a second, and handles it. Returns its table's name and its payload."""
         table, payload = self.link.receive()
-        self.last_frame_at = time.monotonic()
+        self.last_frame_at = uptime()
         if table == "Ping":
             self.link.send("Pong", token=decode(table, payload).token)
         elif table == "ClientObjects":
@@ -186,7 +191,7 @@ class Session:
 
     def _apply(self, message):
         if message.timeUs > self.cluster_time_us():
-            self.clock = message.timeUs, time.monotonic()
+            self.clock = message.timeUs, uptime()
         self.is_complete |= message.isComplete
         states = split(message.states, [entry.stateEnd for entry in message.entries])
         if states:

@@ -1,5 +1,6 @@
 #include "kernel/machine.hpp"
 
+#include <phoenix/net/detail/machine_time.hpp>
 #include <phoenix/net/error.hpp>
 
 #include <cerrno>
@@ -29,7 +30,12 @@ xoshiro256::state machine::seed() {
 }
 
 monotonic_time machine::now() noexcept {
-    return monotonic_time(read_clock(CLOCK_MONOTONIC));
+    // CLOCK_MONOTONIC stands still during a suspension, which would extend deadlines and leases.
+    return monotonic_time(read_clock(CLOCK_BOOTTIME));
+}
+
+monotonic_time machine_time() noexcept {
+    return machine::now();
 }
 
 wall_time machine::wall_now() noexcept {

@@ -84,14 +84,45 @@ void clock_exchange::watch_wall_clock(net::monotonic_time now) {
         offset_ -= jump;
     }
     if (jump > microseconds(0)) {
-        // If the machine was suspended, the readings are older than they seem.
-        for (auto& [id, link] : links_) {
-            link.answer.reset();
-            link.probe = 0;
-        }
+        // If the steady clock has stood still, the readings are older than they seem.
+        forget_readings();
     }
     announce(now);
     judge_due_ = now;
+}
+
+void clock_exchange::forget_readings() noexcept {
+    for (auto& [id, link] : links_) {
+        link.answer.reset();
+        link.probe = 0;
+    }
+}
+
+void clock_exchange::correct(net::monotonic_time now, std::uint64_t from_us, microseconds amount) {
+    // This node may have followed the others already, or another operator may have been faster.
+    if (is_provisional() || (amount > microseconds(0) && lead_of(at(now), from_us) > amount / 2)) {
+        return;
+    }
+    const bool is_forward = amount > microseconds(0);
+    if (is_forward) {
+        // The other members step, too. Their old readings would dispute the new time.
+        forget_readings();
+        disputed_since_.reset();
+        step(now, amount);
+    } else {
+        // A step back would revive expired objects, and leave the existing timestamps in the future.
+        slows_until_ = net::later(now, net::saturated(-amount * cluster_clock::slew_divisor));
+    }
+    const auto seconds = static_cast<std::uint64_t>(
+        std::chrono::round<std::chrono::seconds>(std::chrono::abs(amount)).count());
+    warnings_.push_back(
+        {net::log_level::warning,
+         "time_corrected",
+         fmt::format("the cluster time {} {} s, as an operator has requested",
+                     is_forward ? "has jumped ahead by" : "runs slower until it has lost", seconds),
+         {{"seconds", seconds}}});
+    judge_due_ = now;
+    request_tick();
 }
 
 clock_vote clock_exchange::own_vote(net::monotonic_time now) const {
@@ -144,7 +175,8 @@ clock_poll clock_exchange::make_poll(net::monotonic_time now, const vote_map& vo
     clock_poll poll{.own = own_vote(now),
                     .may_decide = !is_provisional() || (cluster_->has_opened() && is_placed),
                     .gain = gain_,
-                    .is_urgent = around_.is_urgent && around_.is_urgent()};
+                    .is_urgent = around_.is_urgent && around_.is_urgent(),
+                    .is_guest = codec::is_guest(cluster_->members().self())};
     for (const auto& [node, vote] : votes) {
         poll.others.push_back(vote);
         poll.members += std::ranges::binary_search(quorum_, node) ? 0 : 1;
@@ -204,10 +236,15 @@ void clock_exchange::apply(net::monotonic_time now, const clock_poll& poll, cons
     if (is_provisional()) {
         dissent_ = poll.own;
     }
-    if (verdict.move == clock_move::slew) {
-        clock_.slew(now, verdict.ahead);
-    } else {
+    if (verdict.move != clock_move::slew) {
+        if (!is_provisional()) {
+            warn_of_adoption(verdict.ahead);
+        }
         step(now, verdict.ahead);
+    } else if (now < slows_until_) {
+        clock_.slew(now, -whole_microseconds(slows_until_ - now) / cluster_clock::slew_divisor);
+    } else {
+        clock_.slew(now, verdict.ahead);
     }
     if (verdict.standing != standing_) {
         if (is_provisional()) {
@@ -230,7 +267,7 @@ void clock_exchange::step(net::monotonic_time now, microseconds amount) {
     if (!is_provisional()) {
         gain_ = {};
         may_lag_ = false;
-        warn_of_adoption(amount);
+        slows_until_ = {};
         announce(now);
     } else if (was_open_) {
         late_steps_ += amount;

@@ -89,6 +89,11 @@ public:
     /// Applies the rules now. Call it when the node has finished loading.
     void judge(net::monotonic_time now);
 
+    /// Carries out an operator's correction of the time `from_us`, which the cluster had a few seconds ago. The time
+    /// steps forward, or runs slower until it has lost a negative amount. Does nothing if the time is provisional, or
+    /// has made that step already.
+    void correct(net::monotonic_time now, std::uint64_t from_us, std::chrono::microseconds amount);
+
     /// True if the time is provisional, and a linked peer has yet to answer for the first time.
     [[nodiscard]] bool awaits_answer() const noexcept { return is_provisional() && unanswered_ > 0; }
 
@@ -135,6 +140,7 @@ private:
     }
 
     void watch_wall_clock(net::monotonic_time now);
+    void forget_readings() noexcept;
     [[nodiscard]] clock_vote own_vote(net::monotonic_time now) const;
     [[nodiscard]] vote_map collect_votes(net::monotonic_time now) const;
     [[nodiscard]] clock_poll make_poll(net::monotonic_time now, const vote_map& votes) const;
@@ -186,6 +192,8 @@ private:
     bool may_lag_ = false;
     /// The start of an unbroken series of the verdict clock_move::step_if_lasting.
     std::optional<net::monotonic_time> disputed_since_;
+    /// Until this time, the clock runs as slowly as it can, because of correct().
+    net::monotonic_time slows_until_ = {};
 
     /// The result of other_members(), which is slow if many nodes have passed through the cluster.
     std::vector<node_id> quorum_;

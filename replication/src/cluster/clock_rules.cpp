@@ -168,7 +168,7 @@ private:
     });
     // A step can expire keys for good, so it is made at once only on two independent sources.
     const bool is_seconded = sources + (clocks_agree(poll.own.ahead, time) ? 1 : 0) > 1;
-    // A majority that is behind may have been suspended, and is then about to catch up.
+    // A majority that is behind may have been paused, and is then about to catch up.
     const bool may_catch_up = time < clock_lead(0) && poll.own.standing == agreed;
     return {time, poll.own.standing,
             is_seconded && !may_catch_up ? clock_move::step : clock_move::step_if_lasting};
@@ -182,13 +182,13 @@ private:
         }
     }
     clock_tally running(poll, {founded, borrowed, agreed});
-    // A steady clock stands still while its machine is suspended, and the wall clock then jumps. A peer that is ahead
-    // by that very jump tells a suspension from a clock that was set. No majority is needed, since the majority may
-    // have been suspended, too.
+    // The steady clock of a virtual machine may stand still while its host pauses it, and the wall clock then jumps. A
+    // peer that is ahead by that very jump tells a pause from a clock that was set. No majority is needed, since the
+    // majority may have been paused, too.
     for (const clock_vote& each : poll.others) {
-        const bool confirms_suspension = each.standing != provisional && poll.gain > clock_tolerance &&
-                                         each.ahead > clock_tolerance && clocks_agree(each.ahead, poll.gain);
-        if (confirms_suspension) {
+        const bool confirms_pause = each.standing != provisional && poll.gain > clock_tolerance &&
+                                    each.ahead > clock_tolerance && clocks_agree(each.ahead, poll.gain);
+        if (confirms_pause) {
             return {each.ahead, poll.own.standing, clock_move::step};
         }
     }
@@ -197,6 +197,10 @@ private:
     clock_tally votes(poll, {founded, agreed});
     votes.add(poll.own.ahead);
     std::optional<clock_lead> time = votes.majority(poll.members);
+    // The members ignore a guest's vote. If it counted here, a guest would stay behind a single member for good.
+    if (!time && poll.is_guest) {
+        time = clock_tally(poll, {founded, agreed}).majority(poll.members - 1);
+    }
     // All members have compared, so waiting cannot bring a majority. Without the median, they would stay apart.
     if (!time && votes.size() == poll.members && poll.own.standing != borrowed) {
         time = votes.median();

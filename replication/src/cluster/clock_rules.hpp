@@ -42,10 +42,12 @@ struct clock_poll {
     bool may_decide = true;
     /// The cluster time is known to have reached this value.
     std::optional<std::chrono::microseconds> floor = {};
-    /// The time that the wall clock has gained by jumps. The machine may have been suspended for that long.
+    /// The time that the wall clock has gained by jumps. The steady clock may have stood still for that long.
     std::chrono::microseconds gain{0};
     /// True if memory is short. The node must free expired data then, and cannot wait for the clocks of absent members.
     bool is_urgent = false;
+    /// True if this node is no member, although `members` counts it.
+    bool is_guest = false;
 };
 
 enum class clock_move : std::uint8_t {

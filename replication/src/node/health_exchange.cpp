@@ -28,6 +28,11 @@ namespace {
 
 /// On the bulk lane, a member would seem silent while a state transfer fills its link.
 constexpr wire_method health_method{.name = "phoenix.health", .lane = codec::lane::control};
+constexpr wire_method time_correction_method{.name = "phoenix.correct_time", .lane = codec::lane::control};
+
+/// The time for each of the two steps of correct_time(). The nodes tell by their clocks whether they have made a
+/// correction already, so both steps together must be much shorter than the smallest one.
+constexpr std::chrono::seconds time_correction_step_max{3};
 
 /// With these limits, a page fits into a frame of the default size, even with the most voters and replicas.
 constexpr std::size_t groups_per_health_page = 128;
@@ -59,14 +64,27 @@ struct health_query {
     bool skips_tests = false;
 };
 
-[[nodiscard]] net::task<result<codec::rpc_value>>
-send_health_query(rpc_service* calls, node_id to, health_query query, net::monotonic_time deadline) {
+/// The request of `phoenix.correct_time`. See clock_exchange::correct().
+struct time_correction {
+    static constexpr bool is_memberwise = true;
+
+    std::uint64_t from_us = 0;
+    std::chrono::microseconds amount{0};
+};
+
+[[nodiscard]] net::task<result<codec::rpc_value>> call_node(rpc_service* calls, node_id to,
+                                                            wire_method method, codec::rpc_value body,
+                                                            net::monotonic_time deadline) {
     const std::optional<link_id> link = calls->link_to(to);
     if (!link) {
         co_return result<>::rejected(errc::not_linked, "the link has closed");
     }
-    const codec::rpc_value body{crdt::encode(query)};
-    co_return co_await calls->call<codec::rpc_value>(*link, health_method, body, deadline);
+    co_return co_await calls->call<codec::rpc_value>(*link, method, body, deadline);
+}
+
+[[nodiscard]] net::task<result<codec::rpc_value>>
+send_health_query(rpc_service* calls, node_id to, const health_query& query, net::monotonic_time deadline) {
+    return call_node(calls, to, health_method, {crdt::encode(query)}, deadline);
 }
 
 // --- Answering.
@@ -226,9 +244,25 @@ public:
         : core_(core), services_(services), calls_(core.calls().service()),
           serving_(calls_->serve<codec::rpc_value>(
               health_method,
-              [this](const rpc_call& call, const codec::rpc_value& body) { answer(call, body); })) {}
+              [this](const rpc_call& call, const codec::rpc_value& body) { answer(call, body); })),
+          correcting_(calls_->serve<codec::rpc_value>(
+              time_correction_method,
+              [this](const rpc_call& call, const codec::rpc_value& body) { correct(call, body); })) {}
 
 private:
+    [[gnu::cold]] void correct(const rpc_call& call, const codec::rpc_value& body) {
+        // No two wall clocks are further apart: their nanoseconds have 64 bits.
+        constexpr std::chrono::microseconds amount_max{std::int64_t{1} << 55};
+        const auto wanted = crdt::decode<time_correction>(body.value);
+        if (wanted.amount < -amount_max || wanted.amount > amount_max) {
+            throw_error(errc::invalid_request,
+                        fmt::format("expected a correction of at most {} us, found {} us", amount_max.count(),
+                                    wanted.amount.count()));
+        }
+        core_.clocks().correct(core_.loop().now(), wanted.from_us, wanted.amount);
+        calls_->reply(call.id, codec::rpc_value());
+    }
+
     [[gnu::cold]] void answer(const rpc_call& call, const codec::rpc_value& body) {
         const auto query = crdt::decode<health_query>(body.value, crdt::unknown_members::skip);
         const net::monotonic_time now = core_.loop().now();
@@ -297,7 +331,9 @@ private:
             .members = list_members(),
             .has_more = true,
             .linked_guests = status.guests.linked,
-            .absent_guests = status.guests.absent};
+            .absent_guests = status.guests.absent,
+            .clock_offset = status.clock_offset,
+            .is_time_provisional = status.is_time_provisional};
         report_writes(report);
         report_phase(status, report);
         report_disk(status, report);
@@ -418,6 +454,7 @@ private:
     /// The end of each claim, by health_query::claim.
     std::map<std::uint64_t, net::monotonic_time> claims_;
     subscription serving_;
+    subscription correcting_;
 };
 
 // --- Asking.
@@ -538,6 +575,45 @@ net::task<detail::health_reports> detail::list_open_data(node& asking, std::vect
                                                          net::nanoseconds timeout) {
     health_survey survey(asking, timeout);
     co_return co_await survey.list(std::move(peers));
+}
+
+net::task<result<>> detail::correct_time(node& asked) {
+    // Read before the survey, so that it is the old time even if another call corrects it meanwhile.
+    const std::uint64_t from_us = asked.cluster_time();
+    health_survey survey(asked, time_correction_step_max);
+    const health_query own;
+    const health_reports reports = co_await survey.run(own);
+    const cluster_health health = judge_or_admit(asked, reports);
+    const auto lead = wall_clock_lead(health.members, reports);
+    if (!lead) {
+        co_return result<>::rejected(errc::unavailable, "correcting the cluster time: " + lead.error());
+    }
+    if (lead->count() == 0) {
+        co_return result<>();
+    }
+    const codec::rpc_value body{crdt::encode(time_correction{from_us, *lead})};
+    const net::monotonic_time deadline =
+        net::later(node_access::impl(asked).loop().now(), time_correction_step_max);
+    std::vector<net::task<result<codec::rpc_value>>> calls;
+    calls.reserve(health.members.size());
+    for (const cluster_health::member& each : health.members) {
+        calls.push_back(
+            call_node(asked.rpc().service().get(), each.id, time_correction_method, body, deadline));
+    }
+    const auto answers = co_await net::when_all(std::move(calls));
+    for (std::size_t index = 0; index < answers.size(); ++index) {
+        if (!answers[index]) {
+            co_return result<>::unknown(answers[index].error,
+                                        fmt::format("correcting the cluster time on node {}: {}",
+                                                    health.members[index].id, answers[index].reason));
+        }
+    }
+    result<> done;
+    if (lead->count() < 0) {
+        done.reason = fmt::format("the cluster time never goes back, so it runs slower for the next {} s",
+                                  -*lead * cluster_clock::slew_divisor / std::chrono::seconds(1));
+    }
+    co_return done;
 }
 
 net::task<result<>> request_stop(node& asked, net::nanoseconds timeout) {

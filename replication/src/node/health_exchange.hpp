@@ -1,4 +1,5 @@
-// Serves the method `phoenix.health`, with which check_health() gathers the reports of the members.
+// Serves the method `phoenix.health`, with which check_health() gathers the reports of the members, and
+// `phoenix.correct_time`, which follows such a survey.
 //
 //   const std::shared_ptr<void> serving = serve_health(core, services);
 //
@@ -22,5 +23,8 @@ class service_host;
 /// time has no report. `asking` must outlive the task.
 [[nodiscard]] net::task<health_reports> list_open_data(node& asking, std::vector<node_id> peers,
                                                        net::nanoseconds timeout);
+
+/// See node_admin::correct_time(). `asked` must outlive the task.
+[[nodiscard]] net::task<result<>> correct_time(node& asked);
 
 } // namespace phoenix::replication::detail

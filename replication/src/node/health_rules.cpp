@@ -2,6 +2,8 @@
 
 #include <phoenix/codec/detail/session_messages.hpp>
 
+#include "cluster/clock_rules.hpp"
+
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -20,6 +22,8 @@ namespace {
 /// Shorter lags and differences are part of normal work.
 constexpr std::chrono::seconds healthy_lag_max{10};
 constexpr std::chrono::seconds healthy_difference_max{60};
+/// A smaller distance between the cluster time and the wall clocks may be drift.
+constexpr std::chrono::seconds healthy_clock_offset_max{30};
 
 /// Makes one verdict. Its steps run from causes to consequences, which is the order of the problems.
 class health_judge {
@@ -38,6 +42,7 @@ public:
             judge_node(node, report);
         }
         judge_links();
+        judge_time();
         protect_relays();
         sort_worst_first(0);
         const std::size_t causes = health_.problems.size();
@@ -317,6 +322,18 @@ private:
         }
         if (report.has_undelivered_writes) {
             forbid_stop(node, undelivered_obstacle);
+        }
+    }
+
+    void judge_time() {
+        const std::chrono::seconds lead = std::chrono::round<std::chrono::seconds>(
+            wall_clock_lead(health_.members, reports_).value_or(std::chrono::microseconds(0)));
+        if (lead.count() != 0) {
+            add(degraded, health_area::clocks, node_id(),
+                fmt::format(
+                    "the cluster time is {} s {} the wall clocks of all members: if these are right, run "
+                    "`phoenix-admin correct-time`",
+                    std::chrono::abs(lead).count(), lead.count() > 0 ? "behind" : "ahead of"));
         }
     }
 
@@ -639,6 +656,36 @@ private:
 };
 
 } // namespace
+
+std::expected<std::chrono::microseconds, std::string>
+wall_clock_lead(const std::vector<cluster_health::member>& members, const health_reports& reports) {
+    std::vector<std::pair<std::chrono::microseconds, node_id>> leads;
+    for (const cluster_health::member& each : members) {
+        const auto found = reports.find(each.id);
+        if (found == reports.end()) {
+            return std::unexpected(
+                fmt::format("node {} has not answered: start it, or remove it from the members", each.id));
+        }
+        if (found->second.is_time_provisional) {
+            return std::unexpected(fmt::format("the time of node {} is provisional: try again", each.id));
+        }
+        leads.emplace_back(-found->second.clock_offset, each.id);
+    }
+    if (leads.empty()) {
+        return std::unexpected("the cluster has no members yet");
+    }
+    std::ranges::sort(leads);
+    if (const auto spread = leads.back().first - leads.front().first; spread > clock_tolerance) {
+        return std::unexpected(fmt::format("expected wall clocks that agree within {} s, found that of node "
+                                           "{} {} s ahead of that of node {}: "
+                                           "set the clocks",
+                                           clock_tolerance / std::chrono::seconds(1), leads.back().second,
+                                           std::chrono::ceil<std::chrono::seconds>(spread).count(),
+                                           leads.front().second));
+    }
+    const std::chrono::microseconds median = leads[(leads.size() - 1) / 2].first;
+    return std::chrono::abs(median) > healthy_clock_offset_max ? median : std::chrono::microseconds(0);
+}
 
 cluster_health judge_health(node_id asked, const health_reports& reports) {
     return health_judge(asked, reports).judge();

@@ -8,7 +8,9 @@
 
 #include <phoenix/replication/health.hpp>
 
+#include <chrono>
 #include <cstdint>
+#include <expected>
 #include <map>
 #include <string>
 #include <vector>
@@ -125,6 +127,9 @@ struct health_report {
     /// On the first page: see node_status::guests.
     std::uint64_t linked_guests = 0;
     std::uint64_t absent_guests = 0;
+    /// On the first page: see node_status::clock_offset and node_status::is_time_provisional.
+    std::chrono::microseconds clock_offset{0};
+    bool is_time_provisional = false;
 };
 
 /// By the node that has answered.
@@ -132,6 +137,11 @@ using health_reports = std::map<node_id, health_report>;
 
 inline constexpr const char* undelivered_obstacle =
     "it has writes that are neither on its disk nor at a peer that stays";
+
+/// Returns the time by which the members' wall clocks are ahead of the cluster time; 0 if the difference is too small
+/// to matter. Returns the reason instead unless all members have answered, and their wall clocks agree.
+[[nodiscard]] std::expected<std::chrono::microseconds, std::string>
+wall_clock_lead(const std::vector<cluster_health::member>& members, const health_reports& reports);
 
 /// Precondition: `reports` has the report of `asked`.
 [[nodiscard]] cluster_health judge_health(node_id asked, const health_reports& reports);

@@ -89,7 +89,7 @@ std::string_view to_string(health_level level) noexcept {
 }
 
 std::string_view to_string(health_area area) noexcept {
-    return enumerator_name(area, {"members", "links", "raft", "shards", "disks", "memory"});
+    return enumerator_name(area, {"members", "links", "raft", "shards", "disks", "memory", "clocks"});
 }
 
 std::string_view to_string(disk_health disk) noexcept {

@@ -1,6 +1,7 @@
 #include <phoenix/replication/admin.hpp>
 #include <phoenix/replication/node.hpp>
 
+#include "node/health_exchange.hpp"
 #include "node/node_impl.hpp"
 #include "node/service_host.hpp"
 
@@ -99,6 +100,10 @@ bool node_admin::is_fenced() const noexcept {
 
 bool node_admin::is_suspected(node_id node) const noexcept {
     return node_.impl_->is_suspected(node);
+}
+
+net::task<result<>> node_admin::correct_time() {
+    return detail::correct_time(node_);
 }
 
 bool node_admin::is_time_provisional() const noexcept {

@@ -162,6 +162,8 @@ public:
 
     [[nodiscard]] std::uint64_t cluster_time() const { return clocks_.at(loop_.now()); }
 
+    [[nodiscard]] clock_exchange& clocks() noexcept { return clocks_; }
+
     void for_each_copy(const std::function<void(shard&)>& visit) const { protocols_.for_each_copy(visit); }
 
     [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer);

@@ -1,5 +1,6 @@
 #include <phoenix/replication/view.hpp>
 
+#include <phoenix/net/detail/machine_time.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/error.hpp>
 
@@ -57,7 +58,7 @@ result<> view_domain::refusal() const {
 }
 
 std::uint64_t view_state::now() const noexcept {
-    const auto steady_us = std::chrono::steady_clock::now().time_since_epoch() / std::chrono::microseconds(1);
+    const auto steady_us = net::detail::machine_time().time_since_epoch() / std::chrono::microseconds(1);
     return static_cast<std::uint64_t>(steady_us) + domain->clock_offset.load(std::memory_order_relaxed);
 }
 

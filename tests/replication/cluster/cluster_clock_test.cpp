@@ -1,4 +1,4 @@
-// The cluster time under drift, suspension and wrong frames. tests/replication/node has the tests with restarts.
+// The cluster time under drift, stopped clocks and wrong frames. tests/replication/node has the tests with restarts.
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/resettable_counter.hpp>
 

@@ -83,6 +83,7 @@ def run(given, random):
             within(10, lambda: all({each.status()["merkle_root"]} == roots for each in peers), "the root of phoenix-admin diff in each status")
             check_repair(admin, peers[0])
             admin.expect(0, "All members have converted", "finalize-upgrade", at=peers[0])
+            admin.expect(0, "follows the wall clocks", "correct-time", at=peers[0])
             status, said = compare(given, cluster, [peers[0], peers[0]])
             expect(status == 2 and "at both addresses" in said, f"expected an error about one node, found {status}: {said}")
             cluster.secret_file.write_text("another secret of the same length")

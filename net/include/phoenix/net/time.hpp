@@ -5,6 +5,10 @@
 //
 // The current time comes only from a loop, since a simulated node has simulated time. A monotonic_time has no
 // meaning on another machine or after a reboot.
+//
+// Unlike std::chrono::steady_clock, monotonic time goes on while the machine is suspended (CLOCK_BOOTTIME). A timer
+// that became due in the meantime fires at the loop's next turn: at the latest, once the loop has finished the wait
+// that it began before the suspension.
 #pragma once
 
 #include <phoenix/config.hpp>

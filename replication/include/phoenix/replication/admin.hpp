@@ -290,6 +290,15 @@ public:
     /// errc::provisional_time.
     [[nodiscard]] bool is_time_provisional() const noexcept;
 
+    /// Moves node::cluster_time() to the members' wall clocks on all nodes, if it is more than 30 s off, as
+    /// check_health() reports. Call it only if those clocks are right. A time that is behind jumps, and objects whose
+    /// deadlines it skips expire at once. A time that is ahead runs 5 % slower until it is right, and the reason of the
+    /// result says for how long; call again if nodes restart meanwhile.
+    ///
+    /// Rejected with errc::unavailable unless all members answer, and their wall clocks agree within 2 s. After the
+    /// outcome `unknown`, all nodes follow the majority, and the call may be repeated. The node must outlive the task.
+    [[nodiscard]] net::task<result<>> correct_time();
+
     /// Returns a cluster time such that all earlier changes have reached every member; 0 if unknown.
     /// May decrease when a node restarts or returns.
     [[nodiscard]] std::uint64_t stable_time() const noexcept;

@@ -1,4 +1,4 @@
-// One verdict on a whole cluster: its members, links, Raft groups, shards, disks and memory.
+// One verdict on a whole cluster: its members, links, Raft groups, shards, disks, memory and clocks.
 //
 //   const cluster_health health = co_await check_health(node);
 //   std::cout << to_string(health);                   // "degraded: node 3 is down (connection_lost)", and the details
@@ -33,7 +33,7 @@ enum class health_level : std::uint8_t {
     down, ///< a node refuses writes or its disk hangs, a Raft group does not commit, or a shard has no copy
 };
 
-enum class health_area : std::uint8_t { members, links, raft, shards, disks, memory };
+enum class health_area : std::uint8_t { members, links, raft, shards, disks, memory, clocks };
 
 /// See durability_status. A disk that has failed counts as `full`. It is `behind` if a record of the objects or of Raft has
 /// been waiting for it for more than 2 s, and `lost` if the directory of the objects was deleted, replaced or unmounted.

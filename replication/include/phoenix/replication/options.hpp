@@ -248,8 +248,8 @@ struct election_options {
     /// 0 to 1 h. If the limit is not above `election_timeout`, the timeout is fixed. Leases never grow.
     net::nanoseconds election_timeout_max = std::chrono::seconds(5);
     /// Lets a leader answer reads without sending messages, as long as a quorum has promised not to elect another
-    /// leader. Such a read can be stale if the leader's monotonic clock stopped because its machine was suspended or
-    /// its virtual machine was paused.
+    /// leader. Such a read can be stale if the leader's monotonic clock stood still because its virtual machine was
+    /// paused. A suspension does no harm.
     bool uses_leases = false;
 };
 

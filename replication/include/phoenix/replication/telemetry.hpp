@@ -35,7 +35,7 @@
 // - type_skipped: node, peer, type.
 // - lag_growing: node, peer, seconds, batches.
 // - undelivered: node, batches.
-// - time_adopted: node, seconds.
+// - time_adopted, time_corrected: node, seconds.
 // - time_provisional: node, compared, members.
 // - repaired: node, objects.
 // - object_corrupt, wrong_join: node, key.

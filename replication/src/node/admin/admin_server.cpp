@@ -118,6 +118,8 @@ net::task<admin_reply> admin_call::run(members_command command) {
         done = co_await services_.members().recover();
     } else if (command.action == verb::finalize_upgrade) {
         done = co_await node_.admin().finalize_upgrade();
+    } else if (command.action == verb::correct_time) {
+        done = co_await node_.admin().correct_time();
     } else {
         throw_error(errc::invalid_request, "expected an action that this release knows");
     }

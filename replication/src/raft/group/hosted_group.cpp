@@ -46,10 +46,10 @@ void hosted_group::start(group_host& host, saved_state before) {
     was_member_ = false;
     core_.emplace(context_.self, std::move(before), context_.options.group, context_.loop.random(),
                   started_at_);
-    if (const std::optional<saved_group> saved = context_.saved(name_)) {
-        // The deadlines in a backup keep running until it is restored.
-        core_->raise_time(saved->time + saved->age);
-    }
+    // The deadlines in a backup keep running until it is restored.
+    const std::optional<saved_group> saved = context_.saved(name_);
+    clock_ = group_clock(saved ? saved->time + saved->age : 0us);
+    keep_time();
     logged_until_ = core_->log().last();
     core_->set_cluster_clock(context_.cluster_time);
     core_->commit_recorded();
@@ -120,7 +120,16 @@ void hosted_group::prepare_stop() {
 
 // --- Messages.
 
+void hosted_group::keep_time() {
+    if (!clock_.has_seen(core_->log())) {
+        // loop::now() stands still during a turn, so after a pause it can be earlier than the entry.
+        clock_.see(core_->log(), context_.loop.backend().now());
+    }
+    core_->raise_time(clock_.at(context_.loop.now()));
+}
+
 void hosted_group::step(const message& received) {
+    keep_time();
     const log_index committed = core_->log().committed();
     const auto* const request = std::get_if<append_request>(&received.body);
     if (request != nullptr && !request->is_last && pauses_appends()) [[unlikely]] {
@@ -217,6 +226,7 @@ output& hosted_group::tick() {
         core_->propose(now, {0, time_entry, {}});
         time_allowed_ = net::later(now, 10ms);
     }
+    keep_time();
     core_->tick(now, out_);
     notice_leader();
     was_member_ = was_member_ || core_->log().members().has(core_->self());

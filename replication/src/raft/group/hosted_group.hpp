@@ -14,6 +14,7 @@
 #include "base/change_signal.hpp"
 #include "raft/consensus/consensus.hpp"
 #include "raft/group/applied_state.hpp"
+#include "raft/group/group_clock.hpp"
 #include "raft/group/group_history.hpp"
 #include "raft/group/group_observer.hpp"
 #include "raft/group/leader_feed.hpp"
@@ -326,6 +327,8 @@ private:
     void resume_applying() noexcept;
     /// Asserts the invariants that hold after each tick.
     void check() const noexcept;
+    /// Tells the core the time at which it would begin a term. Must precede each call that can make it the leader.
+    void keep_time();
     void notice_leader();
     void poll_observer();
     void take_answers();
@@ -383,6 +386,7 @@ private:
     net::monotonic_time leader_seen_at_;
     leader_feed leaders_{context_};
     std::map<member_id, net::monotonic_time> heard_at_;
+    group_clock clock_;
     /// The earliest time at which the leader may propose another time entry.
     net::monotonic_time time_allowed_;
 

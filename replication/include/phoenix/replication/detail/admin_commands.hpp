@@ -36,7 +36,16 @@ struct stop_command {
 
 /// Calls the function of member_service or node_admin that the action names. `list` outputs a line for each member.
 struct members_command {
-    enum class verb : std::uint8_t { list, bootstrap, leave, remove, recover, finalize_upgrade, list_guests };
+    enum class verb : std::uint8_t {
+        list,
+        bootstrap,
+        leave,
+        remove,
+        recover,
+        finalize_upgrade,
+        list_guests,
+        correct_time
+    };
 
     static constexpr bool is_memberwise = true;
     verb action = verb::list;

@@ -5,7 +5,8 @@
 //   clock.slew(now, -20ms);                       // runs slower until it has lost 20 ms
 //   clock.at(now);                                // microseconds since 1970
 //
-// The clock advances with the machine's steady clock. clock_exchange.hpp decides how it is adjusted.
+// The clock advances with the loop's clock, and so also during a suspension. clock_exchange.hpp decides how it is
+// adjusted.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -18,7 +19,7 @@ namespace phoenix::replication {
 
 enum class time_trust : std::uint8_t {
     provisional, ///< the time may be ahead or behind
-    may_lag,     ///< the time may be behind, because the machine may have been suspended
+    may_lag,     ///< the time may be behind, because the machine's steady clock may have stood still
     confirmed,
 };
 

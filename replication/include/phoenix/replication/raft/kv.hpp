@@ -12,8 +12,8 @@
 // revisions. Revisions are equal on all members, and only grow, even across deletions, restores and recoveries. A key
 // has the revision of its last write.
 //
-// A time to live (TTL) and a lease run on the group's time, which stops while there is no leader: they may end late,
-// but never early. A transaction, with its keys and values, must fit into one command (`command_bytes_max`).
+// A time to live (TTL) and a lease run on the group's time, which may stop while the nodes are down: they may end
+// late, but never early. A transaction, with its keys and values, must fit into one command (`command_bytes_max`).
 //
 // All functions work on every member. A write that loses its majority waits for it to return, and then learns whether
 // it was applied. So its outcome is `unknown` only after its timeout, if this node can no longer use the group, or with
@@ -359,8 +359,8 @@ public:
     /// all members can read and watch. A write to the key makes the holder give up the lock. Also throws
     /// errc::limit_exceeded if `key` and `holder` do not fit into a command.
     ///
-    /// Two holders are never valid at once, unless a machine is suspended, the lock's lease is revoked by its id, or
-    /// group::recover() loses the grant.
+    /// Two holders are never valid at once, unless the clock of a paused virtual machine stands still, the lock's lease
+    /// is revoked by its id, or group::recover() loses the grant.
     [[nodiscard]] net::task<result<>> with_lock(std::string key, std::string holder,
                                                 std::chrono::milliseconds length,
                                                 std::function<net::task<>(const held_lock&)> work,

@@ -114,7 +114,7 @@ struct command {
     /// The command's position in the log. It increases with each command, so it can serve as a fencing number. A new,
     /// restored or recovered group begins above the indexes of earlier ones, unless the clock has gone back.
     log_index index;
-    /// The group's time, which advances only while the group has a leader. It never decreases (raft::entry::time).
+    /// The group's time. It never decreases, but it may miss the time in which the group's nodes were down.
     std::chrono::microseconds time;
     /// Valid until apply() returns.
     std::span<const std::byte> data;

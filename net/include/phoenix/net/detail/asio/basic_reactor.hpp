@@ -3,8 +3,10 @@
 
 #include <phoenix/net/detail/asio/frame_allocator.hpp>
 #include <phoenix/net/detail/asio/reactor.hpp>
+#include <phoenix/net/detail/machine_time.hpp>
 #include <phoenix/net/error.hpp>
 
+#include <algorithm>
 #include <atomic>
 #include <cerrno>
 #include <chrono>
@@ -13,6 +15,7 @@
 #include <optional>
 #include <span>
 #include <system_error>
+#include <utility>
 
 namespace phoenix::net::detail {
 
@@ -205,16 +208,24 @@ public:
     }
 
     void arm(monotonic_time deadline) override {
-        if (deadline == no_deadline && state_->armed != no_deadline) {
+        if (deadline == no_deadline) {
             // An armed timer would keep the host's run() from returning.
-            state_->armed = no_deadline;
-            timer_.cancel();
+            if (std::exchange(state_->armed, no_deadline) != no_deadline) {
+                timer_.cancel();
+            }
+            return;
         }
-        if (deadline >= state_->armed) {
+        // Asio's clock stands still during a suspension. A timer that was armed before one is late by its length, so
+        // an earlier deadline does not suffice to keep the timer.
+        constexpr nanoseconds wait_max = std::chrono::hours(24);
+        constexpr nanoseconds lateness_max = std::chrono::milliseconds(1);
+        const monotonic_time now = machine_time();
+        const auto due = std::chrono::steady_clock::now() + (std::clamp(deadline, now, now + wait_max) - now);
+        if (deadline >= state_->armed && timer_.expiry() <= due + lateness_max) {
             return;
         }
         state_->armed = deadline;
-        timer_.expires_at(std::chrono::steady_clock::time_point(deadline.time_since_epoch()));
+        timer_.expires_at(due);
         timer_.async_wait(timer_handler{state_, deadline});
     }
 

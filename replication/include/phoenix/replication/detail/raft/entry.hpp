@@ -54,8 +54,8 @@ inline constexpr entry_kind first_group_kind{16};
 
 struct entry {
     raft::term term;
-    /// The group's time when the entry was appended: a clock that runs while there is a leader, and never goes back. A
-    /// new leader resumes this clock at the time of the last entry in its log.
+    /// The group's time when the entry was appended: a clock that never goes back. A new leader resumes it at the time
+    /// of the last entry in its log, plus the time for which its process has had that entry.
     std::chrono::microseconds time{0};
     entry_kind kind = entry_kind::no_op;
     shared_bytes data;
