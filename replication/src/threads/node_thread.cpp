@@ -68,7 +68,7 @@ table_view<std::string> node_thread::view_of_prefix(const raft::kv& store, std::
 std::shared_ptr<const detail::view_state> node_thread::open_kv_view(const raft::kv& store, std::string key,
                                                                     bool is_prefix,
                                                                     const call_options& options) {
-    host_->expect_other_thread("opening a view");
+    expect_other_thread("opening a view");
     const call_options local(consistency_level::local, detail::only_timeout(options, "opening a view"));
     // The subscription would wait without a limit.
     call([&](node&) { return store.read(key, local); }).get().throw_if_failed();
@@ -93,6 +93,10 @@ std::shared_ptr<const detail::view_state> node_thread::open_kv_view(const raft::
         sink.begin(std::make_unique<detail::object_copy<text>>(text()));
         return store.on_change(key, show, complete);
     });
+}
+
+void node_thread::expect_other_thread(std::string_view action) const {
+    host_->expect_other_thread(action);
 }
 
 void node_thread::submit(std::unique_ptr<detail::call_job> call, std::stop_token stop) {

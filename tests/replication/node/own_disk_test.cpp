@@ -73,6 +73,27 @@ struct bank : test_cluster {
 
     [[nodiscard]] raft::kv settings() { return at(1)->open_kv("settings"); }
 
+    /// Leaves node 1 cut off, with a put in its log of which it does not know that the others have committed it.
+    void cut_off_during_put(const std::string& route) {
+        await(1, settings().put("route", "north")).throw_if_failed();
+        await(1, settings().group().transfer(node_id(1)));
+        world.run_for(1s);
+        for (const std::size_t other : {2, 3}) {
+            world.clog(at(other).machine(), at(1).machine());
+        }
+        BOOST_TEST(!await(1, settings().put("route", route, call_options(50ms))).is_ok());
+        partition({1});
+        for (const std::size_t other : {2, 3}) {
+            world.unclog(at(other).machine(), at(1).machine());
+        }
+    }
+
+    /// Returns the value, or the reason why it cannot be read.
+    [[nodiscard]] std::string local_route() {
+        const auto read = await(1, settings().read("route", call_options(consistency_level::local, 100ms)));
+        return read ? read.value.found.value().value : read.reason;
+    }
+
     std::shared_ptr<limit_machine> machine;
     std::optional<raft::group> limits;
     agents::agent<account>* ann = nullptr;
@@ -124,6 +145,51 @@ BOOST_AUTO_TEST_CASE(a_stale_read_waits_for_a_leader_if_a_crash_has_followed_a_c
     heal();
     const auto linked = await(1, settings().read("route", call_options(consistency_level::local, 30s)));
     BOOST_TEST(linked.value_or_throw().found.value().value == "south");
+}
+
+BOOST_AUTO_TEST_CASE(a_stale_read_needs_no_leader_after_an_orderly_stop) {
+    cut_off_during_put("south");
+    BOOST_TEST(local_route() == "north");
+    // A crash does no harm either, since the process has learned of no commit.
+    for (const ending how : {ending::stopped, ending::stopped, ending::lost_power}) {
+        start_again(how);
+        BOOST_TEST(local_route() == "north");
+    }
+    heal();
+    world.run_for(30s);
+    BOOST_TEST(local_route() == "south");
+}
+
+BOOST_AUTO_TEST_CASE(an_orderly_stop_does_not_settle_what_a_crash_has_left_open) {
+    await(1, settings().put("route", "north")).throw_if_failed();
+    await(1, settings().put("route", "south")).throw_if_failed();
+    partition({1});
+    start_again(ending::lost_power);
+    start_again(ending::stopped);
+    BOOST_TEST(local_route().contains("only a leader can tell"), local_route());
+}
+
+BOOST_AUTO_TEST_CASE(the_record_of_an_orderly_stop_is_revoked_before_a_later_state_is_shown) {
+    // Node 1 follows node 2, and misses only the commit index. So it need not write anything in order to catch up.
+    raft::kv leading = at(2)->open_kv("settings");
+    await(2, leading.put("route", "north")).throw_if_failed();
+    await(2, leading.group().transfer(node_id(2)));
+    world.run_for(1s);
+    const raft::log_index before = settings().group().status().last;
+    const auto written = spawn(at(2), leading.put("route", "south"));
+    await([&] { return settings().group().status().last > before; });
+    partition({1});
+    BOOST_TEST(await(written).is_ok());
+    start_again(ending::stopped);
+    BOOST_TEST(local_route() == "north");
+
+    const raft::log_index shown = settings().group().applied();
+    heal();
+    await([&] { return settings().group().applied() > shown; });
+    BOOST_TEST(local_route() == "south");
+    partition({1});
+    start_again(ending::lost_power);
+    BOOST_TEST(local_route() == "south");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -120,6 +120,50 @@ BOOST_AUTO_TEST_CASE(a_view_starts_with_the_last_commit_after_a_restart) {
     BOOST_TEST(*shown == 3);
 }
 
+BOOST_AUTO_TEST_CASE(a_view_of_a_consensus_field_opens_from_the_disk_without_a_quorum) {
+    const auto schema = agents::schema().add<viewed_state>("viewed");
+    const net::testing::temporary_folder folders[2];
+    const auto with_disk = [](node_options options, const std::string& path) {
+        options.members = {1, 2};
+        options.bootstrap_expect = 2;
+        options.field_shards = 2;
+        options.directory = path;
+        options.tuning.durability.journal.segment_bytes = options.tuning.raft.log.journal.segment_bytes =
+            64UL * 1024;
+        return options;
+    };
+    const auto assign = [](node_thread& on, int value, net::nanoseconds timeout) {
+        const auto set = [=](node& self) {
+            return (self.open_agent<viewed_state>("7").*&viewed_state::agreed).set(value, timeout);
+        };
+        return on.call(set).get().is_ok();
+    };
+    const node_options options = with_disk(options_of(1), folders[0].path());
+    {
+        node_thread first(options, schema, quiet());
+        {
+            node_thread second(with_disk(options_beside(first), folders[1].path()), schema, quiet());
+            BOOST_REQUIRE(eventually([&] { return assign(second, 3, 1s); }));
+            // With a leader, a view starts with the last commit.
+            const view<int> fresh = first.view_of(&viewed_state::agreed, "7");
+            const auto shown = fresh.read();
+            BOOST_TEST(*shown == 3);
+        }
+        BOOST_TEST(!assign(first, 4, 20ms));
+    }
+    node_thread alone(options, schema, quiet());
+    for (const call_options& wanted : {call_options(30s), call_options(consistency_level::local, 30s)}) {
+        const view<int> agreed = alone.view_of(&viewed_state::agreed, "7", wanted);
+        const auto shown = agreed.read();
+        BOOST_TEST(*shown == 3);
+    }
+    const call_options fresh(consistency_level::majority, 20ms);
+    BOOST_TEST(error_of([&] { return alone.view_of(&viewed_state::agreed, "7", fresh); }) ==
+               errc::unavailable);
+    BOOST_TEST(error_of([&] { return alone.view_of(&viewed_state::shared, "7", fresh); }) ==
+               errc::invalid_options);
+}
+
 BOOST_AUTO_TEST_CASE(a_view_of_a_consensus_field_is_refused_without_its_group) {
     node_thread one(field_lab::lone_options(), agents::schema().add<viewed_state>("viewed"), quiet());
     BOOST_TEST(error_of([&] { return one.view_of(&viewed_state::agreed, "7", 20ms); }) == errc::unavailable);

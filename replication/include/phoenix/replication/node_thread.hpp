@@ -168,7 +168,7 @@ public:
     subscription subscribe(const std::function<subscription(node&)>& start);
 
     // --- Views. Opening one blocks until the objects are copied, so open it once and keep it. Throws errc::stopping,
-    // and like node::open(). Of the call_options, views and flush() take only a timeout.
+    // and like node::open(). Of the call_options, flush() and most views take only a timeout.
 
     /// The node's thread copies the object once; a large collection in slices (crdt/slice.hpp), over many turns.
     template <detail::checked_crdt T>
@@ -186,17 +186,29 @@ public:
     /// view<T>. It shows the values that field::on_change() reports, so its reads are not linearizable.
     ///
     /// First calls wait_until_caught_up() and field::read(timeout), so that the view starts with a value that a read
-    /// could return. Throws their errors, such as errc::unavailable without a quorum, and like call() and
-    /// node::open_agent().
+    /// could return. Throws their errors, and like call() and node::open_agent().
+    ///
+    /// A consensus field needs neither peers nor a quorum: its view starts from this node's copy, which first catches
+    /// up if a leader answers. The level `local` skips that step, and `majority` insists on it. Throws
+    /// errc::unavailable if this node has not had the data within the timeout.
     template <class State, class T>
     [[nodiscard]] basic_view<pinned<T>> view_of(agents::field<T> State::* member, std::string agent_id,
                                                 const call_options& options = std::chrono::seconds(30)) {
         using copy = agents::detail::field_copy<T>;
-        const net::nanoseconds timeout = detail::only_timeout(options, "opening a view");
-        wait_until_caught_up();
-        call([&](node& owner) {
-            return read_once(owner.open_agent<State>(agent_id).*member, timeout);
-        }).get();
+        const auto open = [&](node& owner) {
+            return owner.open_agent<State>(agent_id).*member;
+        };
+        detail::expect_no_token(options, "opening a view");
+        expect_other_thread("opening a view");
+        call_options first = options;
+        if (!call([&](node& owner) { return copy::is_agreed(open(owner)); }).get()) {
+            first = detail::only_timeout(options, "opening a view");
+            wait_until_caught_up();
+        } else if (!options.level) {
+            call([&](node& owner) { return copy::refresh(open(owner), options.timeout); }).get();
+            first.level = consistency_level::local;
+        }
+        call([&](node& owner) { return read_once(open(owner), first); }).get();
         // The source has a handle of its own, so that a local field keeps its value while the view starts anew.
         return basic_view<pinned<T>>(
             open_view([member, id = std::move(agent_id), field = std::optional<agents::field<T>>()](
@@ -419,11 +431,11 @@ private:
     }
 
     template <class T>
-    [[nodiscard]] static net::task<> read_once(agents::field<T> field, net::nanoseconds timeout) {
+    [[nodiscard]] static net::task<> read_once(agents::field<T> field, call_options options) {
         const auto ignore = [](const T&) {
             return true;
         };
-        const result<bool> found = co_await field.read(ignore, timeout);
+        const result<bool> found = co_await field.read(ignore, options);
         found.throw_if_failed();
     }
 
@@ -438,6 +450,8 @@ private:
 
     [[nodiscard]] std::shared_ptr<const detail::view_state>
     open_kv_view(const raft::kv& store, std::string key, bool is_prefix, const call_options& options);
+    /// Throws errc::invalid_request on the node's thread.
+    void expect_other_thread(std::string_view action) const;
     void submit(std::unique_ptr<detail::call_job> call, std::stop_token stop);
     result<> submit_background(std::unique_ptr<detail::call_job> call);
     result<> submit(std::unique_ptr<detail::write_job> write);

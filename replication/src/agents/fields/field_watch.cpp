@@ -1,5 +1,7 @@
 #include "agents/fields/field_watch.hpp"
 
+#include <phoenix/net/when_any.hpp>
+
 #include "agents/cache/cache_service.hpp"
 #include "agents/fields/local_backend.hpp"
 #include "agents/fields/raft_backend.hpp"
@@ -25,6 +27,16 @@ subscription follow_field(const field_base& field, const patch_maker& maker, pat
     return std::make_shared<field_watch>(field_access::handle(field), maker, std::move(callback),
                                          std::move(on_loaded))
         ->start();
+}
+
+net::task<> refresh_agreed(std::shared_ptr<field_slot> slot, net::nanoseconds timeout) {
+    field_context& context = slot->context();
+    // A node without data may wait for its peers for any time, so the timeout begins only after that.
+    const call_options patient(consistency_level::local, net::nanoseconds::max());
+    co_await net::when_any(context.host.caught_up(), context.group.catch_up(patient));
+    if (context.group.status().leader) {
+        [[maybe_unused]] const result<> fresh = co_await context.group.catch_up(timeout / 2);
+    }
 }
 
 field_watch::field_watch(field_handle field, const patch_maker& maker, patch_callback callback,

@@ -42,6 +42,8 @@ struct saved_state {
     std::vector<entry> entries;
     /// The last entry that was recorded as committed. It may lag behind.
     log_index committed = {};
+    /// True if no earlier process has applied an entry beyond `committed`.
+    bool is_commit_exact = false;
 };
 
 /// A leader's claim that contradicts entries which it must have. Either the leader has a bug, or it was elected by a

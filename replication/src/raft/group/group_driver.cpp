@@ -229,6 +229,9 @@ net::monotonic_time group_driver::run() {
             perform(group_.tick());
         }
     }
+    if (group_.is_at_apply_limit()) [[unlikely]] {
+        revoke_exact_commit();
+    }
     store_.save_if_due();
     receiver_.drop_if_obsolete();
     look_for_leader(now);
@@ -249,6 +252,25 @@ void group_driver::record_commit() {
         log_ != nullptr && applied > recorded_commit_) {
         recorded_commit_ = applied;
         log_->append(group_.id(), {}, applied);
+    }
+}
+
+void group_driver::record_stop() {
+    const entry_log& log = group_.core().log();
+    if (log_ != nullptr && log.applied() < log.last() && group_.knows_all_shown()) {
+        log_->append(group_.id(), {}, log.applied(), true);
+    } else {
+        record_commit();
+    }
+}
+
+void group_driver::revoke_exact_commit() {
+    // Suppose that the group showed these entries first, and crashed. The next process would trust the mark, and show
+    // an older state.
+    if (!std::ranges::contains(writes_, std::uint64_t{0}, &pending_write::number)) {
+        const log_index applied = group_.core().log().applied();
+        recorded_commit_ = std::max(recorded_commit_, applied);
+        writes_.push_back({log_->append(group_.id(), {}, applied), 0, {}});
     }
 }
 
@@ -282,7 +304,11 @@ void group_driver::perform(output& work) {
 
 void group_driver::finish_writes() {
     while (!writes_.empty() && (log_ == nullptr || writes_.front().record <= log_->durable())) {
-        group_.core().written(group_.context().loop.now(), writes_.front().number);
+        if (writes_.front().number != 0) {
+            group_.core().written(group_.context().loop.now(), writes_.front().number);
+        } else {
+            group_.lift_apply_limit();
+        }
         send(writes_.front().messages_after);
         writes_.pop_front();
     }

@@ -51,8 +51,9 @@ public:
     /// Tells a node again that it has lost durable entries, if so. The node may have missed the first message.
     void repeat_doubts(node_id node);
 
-    /// Writes the commit index to the log if it has advanced, so that the next process notices a contradiction.
-    void record_commit();
+    /// Writes the commit index to the log, and marks it as exact if it is. The next process can then serve stale reads
+    /// without a leader. The group must stop before it applies another entry.
+    void record_stop();
 
     /// Does all work that is due. Returns the time at which run() must be called again.
     [[nodiscard]] net::monotonic_time run();
@@ -65,7 +66,7 @@ public:
 private:
     struct pending_write {
         std::uint64_t record;
-        /// The value of output::write.
+        /// The value of output::write; 0 for the record that lifts the group's apply limit.
         std::uint64_t number;
         std::vector<message> messages_after;
     };
@@ -83,6 +84,10 @@ private:
     [[nodiscard]] net::task<> start_empty();
     /// Asks all linked nodes for a leader, if this member may have missed its removal.
     void look_for_leader(net::monotonic_time now);
+    /// Writes the commit index to the log if it has advanced, so that the next process notices a contradiction.
+    void record_commit();
+    /// Revokes the mark of the previous process's record_stop(), once the group has further entries to apply.
+    void revoke_exact_commit();
     void perform(output& work);
     void finish_writes();
     void send(std::vector<message>& messages);

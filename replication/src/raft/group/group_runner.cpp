@@ -90,7 +90,7 @@ net::task<> group_runner::serve(net::scope& children, group_runner* self) {
     co_await self->hand_over();
     for (auto& [id, each] : self->slots_) {
         if (self->is_running_) {
-            each.driver->record_commit();
+            each.driver->record_stop();
         }
     }
     self->stop_groups(self->stop_reason());

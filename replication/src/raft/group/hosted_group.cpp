@@ -44,6 +44,7 @@ void hosted_group::start(group_host& host, saved_state before) {
     history_.clear();
     versions_.restart();
     was_member_ = false;
+    const bool is_commit_exact = before.is_commit_exact;
     core_.emplace(context_.self, std::move(before), context_.options.group, context_.loop.random(),
                   started_at_);
     // The deadlines in a backup keep running until it is restored.
@@ -53,7 +54,8 @@ void hosted_group::start(group_host& host, saved_state before) {
     logged_until_ = core_->log().last();
     core_->set_cluster_clock(context_.cluster_time);
     core_->commit_recorded();
-    floor_ = read_floor(*core_);
+    floor_ = read_floor(*core_, is_commit_exact);
+    apply_limit_ = is_commit_exact ? core_->log().committed() : no_apply_limit;
     set_restoring(core_->log().snapshot().index != log_index());
 }
 
@@ -314,7 +316,7 @@ net::monotonic_time hosted_group::next_tick() const {
     const entry_log& log = core_->log();
     const bool has_committed_entries = log.applied() < std::min(log.committed(), log.durable());
     const bool can_apply = !is_restoring_ && failure_.empty();
-    if (has_committed_entries || (can_apply && state_.index() < log.applied())) {
+    if (has_committed_entries || (can_apply && state_.index() < applicable())) {
         return now;
     }
     const net::monotonic_time next = std::min(core_->next_tick(), time_due());
@@ -355,14 +357,14 @@ bool hosted_group::pauses_appends() {
 
 void hosted_group::apply() {
     const entry_log& log = core_->log();
-    if (is_restoring_ || !failure_.empty() || state_.index() == log.applied()) {
+    if (is_restoring_ || !failure_.empty() || state_.index() >= applicable()) {
         return;
     }
     try {
         // loop::now() stands still during a turn.
         net::driver& clock = context_.loop.backend();
         net::monotonic_time began = clock.now();
-        while (state_.index() < log.applied() && failure_.empty() &&
+        while (state_.index() < applicable() && failure_.empty() &&
                context_.applying.admit(apply_ticket_, context_.loop.statistics().turns)) {
             apply_or_skip(state_.index().next());
             if (state_.index() == state_.first_index() && observer != nullptr) [[unlikely]] {

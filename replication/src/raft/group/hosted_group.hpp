@@ -216,6 +216,15 @@ public:
     /// Returns the reason why the group is not is_readable(), or an empty string.
     [[nodiscard]] std::string reading_obstacle() const;
 
+    /// True if neither this process nor an earlier one has shown a change beyond entry_log::applied().
+    [[nodiscard]] bool knows_all_shown() const noexcept { return !floor_.has_tail() || is_readable(); }
+
+    /// True if committed entries wait because the disk still says that none of them was applied
+    /// (saved_state::is_commit_exact). The host must revoke that durably, and then call lift_apply_limit().
+    [[nodiscard]] bool is_at_apply_limit() const noexcept { return core_->log().applied() > apply_limit_; }
+
+    void lift_apply_limit() noexcept { apply_limit_ = no_apply_limit; }
+
     /// True if this node was a member, and gets no further entries.
     [[nodiscard]] bool was_removed() const noexcept {
         return is_running() && was_member_ && !core_->leader() && !core_->log().members().has(core_->self());
@@ -338,6 +347,12 @@ private:
     [[nodiscard]] bool pauses_appends();
     /// Applies the entries that a reply has committed, so that their callers continue before the next tick().
     void apply_for_callers();
+
+    /// The last entry that the state may take.
+    [[nodiscard]] log_index applicable() const noexcept {
+        return std::min(core_->log().applied(), apply_limit_);
+    }
+
     void apply();
     void apply(log_index index);
     void apply_or_skip(log_index index);
@@ -393,6 +408,8 @@ private:
     applied_state state_;
     bool is_restoring_ = false;
     read_floor floor_;
+    static constexpr log_index no_apply_limit{UINT64_MAX};
+    log_index apply_limit_ = no_apply_limit;
     apply_stage applying_ = apply_stage::running;
     /// Invariant: empty exactly while `applying_` is `running`.
     std::string failure_;

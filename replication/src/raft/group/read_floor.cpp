@@ -2,12 +2,15 @@
 
 namespace phoenix::replication::raft {
 
-read_floor::read_floor(const consensus& core) {
+read_floor::read_floor(const consensus& core, bool is_commit_exact) {
     const entry_log& log = core.log();
     const log_index recorded = log.committed();
     // A process may have stopped during its first catch-up. The entry that adds this member follows all older data.
     const bool has_caught_up = recorded != log_index() && log.members_at(recorded).has(core.self());
     first_readable_ = has_caught_up ? std::optional(recorded) : std::nullopt;
+    if (is_commit_exact || log.last() == recorded) {
+        return;
+    }
     tail_ = {log.last(), log.last_term(), log.last_time()};
     for (log_index index = log.last(); index > recorded && !tail_.has_commands; index = index.previous()) {
         tail_.has_commands = is_command(log.at(index).kind);

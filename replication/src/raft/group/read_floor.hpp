@@ -13,8 +13,8 @@ namespace phoenix::replication::raft {
 class read_floor {
 public:
     read_floor() = default;
-    /// Takes the floor from the log of a member that has just started.
-    explicit read_floor(const consensus& core);
+    /// Takes the floor from the log of a member that has just started. See saved_state::is_commit_exact.
+    read_floor(const consensus& core, bool is_commit_exact);
 
     /// False until the log, or the first leader, has named an entry to wait for.
     [[nodiscard]] bool is_known() const noexcept { return first_readable_.has_value(); }
@@ -31,9 +31,13 @@ public:
     /// True if the state lacks no change that the previous process can have shown.
     [[nodiscard]] bool is_tail_settled(const applied_state& state, const entry_log& log) const noexcept;
 
+    /// False if the previous process cannot have shown any state beyond the recorded commit index.
+    [[nodiscard]] bool has_tail() const noexcept { return tail_.last != log_index(); }
+
 private:
     /// The end of the log at the start. The commit index reaches the disk late, so the previous process may have applied
-    /// and confirmed entries beyond the recorded one.
+    /// and confirmed entries beyond the recorded one. Empty if that process has recorded the exact index when it
+    /// stopped.
     struct log_tail {
         log_index last;
         term last_term;

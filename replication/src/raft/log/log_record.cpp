@@ -20,6 +20,7 @@ namespace {
 constexpr std::uint8_t has_vote = 1;
 constexpr std::uint8_t has_snapshot = 2;
 constexpr std::uint8_t has_commit = 4;
+constexpr std::uint8_t has_exact_commit = 8;
 
 [[nodiscard]] log_record read_head(crdt::byte_reader& in) {
     log_record head{in.read_fixed64()};
@@ -36,6 +37,7 @@ constexpr std::uint8_t has_commit = 4;
     if ((flags & has_commit) != 0) {
         head.committed = log_index(in.read_varint());
     }
+    head.is_commit_exact = (flags & has_exact_commit) != 0;
     head.previous = log_index(in.read_varint());
     head.previous_term = term(in.read_varint());
     return head;
@@ -90,7 +92,8 @@ crdt::byte_writer log_record::begin() const {
     crdt::byte_writer out;
     out.write_fixed64(group);
     out.write_byte(static_cast<std::uint8_t>((vote ? has_vote : 0) | (snapshot ? has_snapshot : 0) |
-                                             (committed != log_index() ? has_commit : 0)));
+                                             (committed != log_index() ? has_commit : 0) |
+                                             (is_commit_exact ? has_exact_commit : 0)));
     if (vote) {
         out.write_varint(vote->term.value);
         out.write_varint(vote->voted_for.node);
@@ -110,7 +113,7 @@ crdt::byte_writer log_record::begin() const {
 std::vector<std::byte> log_record::encode(const entry_log& log, index_range entries) const {
     const log_index before = entries.first.previous();
     crdt::byte_writer out =
-        log_record{group, vote, snapshot, before, *log.term_at(before), committed}.begin();
+        log_record{group, vote, snapshot, before, *log.term_at(before), committed, is_commit_exact}.begin();
     for (log_index at = entries.first; at <= entries.last; at = at.next()) {
         write_entry(out, log.at(at));
     }
@@ -155,6 +158,7 @@ void log_replay::take(std::span<const std::byte> payload) {
     }
     log.vote = head.vote.value_or(log.vote);
     log.committed = std::max(log.committed, head.committed);
+    log.is_commit_exact = head.is_commit_exact;
     if (head.snapshot) {
         take_checkpoint(log, head);
     }

@@ -29,6 +29,9 @@ struct log_record {
     raft::term previous_term = {};
     /// The entries up to this one are committed, and are in this record or in earlier ones. 0 says nothing.
     log_index committed = {};
+    /// True if no entry beyond `committed` has been applied, and none will be until a record without this mark is
+    /// durable.
+    bool is_commit_exact = false;
 
     /// Returns a writer with the start of this record's payload. Append the entries with write_entry().
     [[nodiscard]] crdt::byte_writer begin() const;

@@ -32,6 +32,7 @@ shared_log::shared_log(net::loop& owner, std::string folder, const log_options& 
         groups_[group].recovered.emplace(std::move(saved.snapshot), std::move(saved.entries),
                                          saved.committed);
         groups_[group].recovered_vote = saved.vote;
+        groups_[group].is_commit_exact = saved.is_commit_exact;
     }
     for (const group_file& each : before.files) {
         if (each.what == group_file::kind::segment) {
@@ -64,6 +65,7 @@ saved_state shared_log::take(std::uint64_t group) {
         found.vote = index->second.recovered_vote;
         found.snapshot = log.snapshot();
         found.committed = log.ever_committed();
+        found.is_commit_exact = index->second.is_commit_exact;
         found.entries = log.copy({log.base().next(), log.last()});
     }
     return found;
@@ -102,10 +104,13 @@ std::uint64_t shared_log::append_record(std::span<const std::byte> payload) {
     return number;
 }
 
-std::uint64_t shared_log::append(std::uint64_t group, const output& work, log_index committed) {
-    const std::vector<std::byte> payload =
-        log_record{.group = group, .vote = work.vote, .committed = committed}.encode(groups_.at(group).log(),
-                                                                                     work.unwritten);
+std::uint64_t shared_log::append(std::uint64_t group, const output& work, log_index committed,
+                                 bool is_commit_exact) {
+    group_log& of = groups_.at(group);
+    const log_record head{
+        .group = group, .vote = work.vote, .committed = committed, .is_commit_exact = is_commit_exact};
+    const std::vector<std::byte> payload = head.encode(of.log(), work.unwritten);
+    of.is_commit_exact = is_commit_exact;
     bytes_since_checkpoint_ += record_bytes(payload.size());
     if (bytes_since_checkpoint_ >= options_.checkpoint_after_bytes) {
         checkpoint_due_.set();
@@ -117,8 +122,11 @@ void shared_log::append_checkpoint(std::uint64_t group) {
     const group_log& of = groups_.at(group);
     const vote_record& vote = of.member != nullptr ? of.member->vote() : of.recovered_vote;
     const entry_log& log = of.log();
-    const log_record head{
-        .group = group, .vote = vote, .snapshot = log.snapshot(), .committed = log.ever_committed()};
+    const log_record head{.group = group,
+                          .vote = vote,
+                          .snapshot = log.snapshot(),
+                          .committed = log.ever_committed(),
+                          .is_commit_exact = of.is_commit_exact};
     append_record(head.encode(log, {of.filed().next(), log.last()}));
 }
 

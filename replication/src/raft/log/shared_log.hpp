@@ -60,8 +60,9 @@ public:
     void track(std::uint64_t group, const consensus& member);
 
     /// Appends the vote and entries in `work` as one record, starts to make it durable, and returns its number.
-    /// See log_record::committed for the last argument.
-    std::uint64_t append(std::uint64_t group, const output& work, log_index committed = {});
+    /// See log_record for the last two arguments.
+    std::uint64_t append(std::uint64_t group, const output& work, log_index committed = {},
+                         bool is_commit_exact = false);
 
     /// Appends a checkpoint record for one group. Call it after the group was bootstrapped, or has installed a
     /// snapshot.
@@ -93,6 +94,8 @@ private:
         /// The data that was read from the disk at startup; empty after track().
         std::optional<entry_log> recovered;
         vote_record recovered_vote;
+        /// log_record::is_commit_exact of the group's last record. Checkpoints repeat it.
+        bool is_commit_exact = false;
         /// The last index of each segment, in ascending order.
         std::deque<log_index> segments;
 

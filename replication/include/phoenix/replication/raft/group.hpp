@@ -423,9 +423,9 @@ public:
     /// before the call. Otherwise, the result is `rejected` with errc::unavailable, and the state must not be read.
     ///
     /// At the level `local`, the state may be arbitrarily stale. The call then waits until this node has had the data
-    /// once, and its state is no older than its disk. That takes a leader only if the log has ended with commands that
-    /// are not known to be committed (docs/guides/raft.md). The task throws errc::invalid_options for any level but
-    /// `local` and `majority`.
+    /// once, and its state is no older than its disk. That takes a leader only after a crash, and only if the log has
+    /// ended with commands that are not known to be committed (docs/guides/raft.md). The task throws
+    /// errc::invalid_options for any level but `local` and `majority`.
     [[nodiscard]] net::task<result<>> catch_up(const call_options& options = {});
 
     /// True if catch_up() at the level `local` would not wait.

@@ -44,6 +44,9 @@ struct patch_maker {
 [[nodiscard]] subscription follow_field(const field_base& field, const patch_maker& maker,
                                         patch_callback callback, std::function<void()> on_loaded);
 
+/// See field_copy::refresh().
+[[nodiscard]] net::task<> refresh_agreed(std::shared_ptr<field_slot> slot, net::nanoseconds timeout);
+
 template <class T>
 struct copied_cell : std::type_identity<std::monostate> {};
 
@@ -68,6 +71,16 @@ public:
             maker.copy_cell = &replication::detail::snapshot_of<cell<T>>;
         }
         return follow_field(field, maker, std::move(callback), std::move(on_loaded));
+    }
+
+    [[nodiscard]] static bool is_agreed(const field_base& field) {
+        return field_access::bound_slot(field)->where() == tier::consensus;
+    }
+
+    /// Waits until this node has a copy of a consensus field, or has caught up with its peers. Then brings the copy up
+    /// to date, if a leader is known and answers within half of the timeout.
+    [[nodiscard]] static net::task<> refresh(const field_base& field, net::nanoseconds timeout) {
+        return refresh_agreed(field_access::bound_slot(field), timeout);
     }
 
     [[nodiscard]] const content& kept_value() const {
