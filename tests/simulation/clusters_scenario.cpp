@@ -354,7 +354,11 @@ private:
         founding_machine& asked = cluster_[ids[random_.below(ids.size())]];
         const replication::cluster_health health = cluster_.await(asked, replication::check_health(*asked));
         const auto read = cluster_.await(asked, asked->read_barrier(replication::consistency_level::all));
-        return health.level != replication::health_level::ok ? health.summary : read.reason;
+        // The wall clocks stay wrong, so the verdict is right to say that they contradict the cluster time.
+        const auto is_expected = [this](const replication::cluster_health::problem& each) {
+            return has_wrong_clocks_ && each.area == replication::health_area::clocks;
+        };
+        return std::ranges::all_of(health.problems, is_expected) ? read.reason : health.summary;
     }
 
     [[nodiscard]] std::ptrdiff_t weight_of(std::uint64_t cluster) const {
