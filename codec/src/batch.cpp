@@ -179,16 +179,18 @@ entry_columns entries_writer::columns() const noexcept {
 }
 
 // Flattened, as is batch_view::read(): g++ would otherwise make several calls for each field.
-[[gnu::flatten]] frame entries_writer::finish(const batch_head& head,
-                                              std::span<const vector_entry> restored) {
+[[gnu::flatten]] frame entries_writer::finish(const batch_head& head, std::span<const vector_entry> restored,
+                                              std::span<const vector_entry> blocks) {
     check_head("batch", head);
-    message_builder out(frame_kind::batch, bounds_, bytes() - fixed_bytes + restored.size_bytes());
+    message_builder out(frame_kind::batch, bounds_,
+                        bytes() - fixed_bytes + restored.size_bytes() + blocks.size_bytes());
     const auto dots = out.rows<wire::VectorEntry>(restored);
+    const auto awaited = out.rows<wire::VectorEntry>(blocks);
     const written_columns all(out, columns());
     frame made = out.finish<wire::CreateBatch>(
         head.origin.node, head.origin.incarnation, head.first, head.last, head.latest.wall_us,
         head.latest.logical, all.types, all.type_ends, all.key_ends, all.keys, all.delta_ends, all.deltas,
-        head.group_last, head.last_dot, head.has_states, dots);
+        head.group_last, head.last_dot, head.has_states, dots, awaited);
     clear();
     return made;
 }
@@ -217,6 +219,11 @@ entry entries_view::operator[](std::size_t index) const noexcept {
         view.restored_ = rows<vector_entry>("batch.restored", flat.restored());
         require_at_most("batch.restored", bounds.vector_entries_max, view.restored_.size());
         require_version_vector("batch.restored", view.restored_);
+    }
+    if (flat.blocks() != nullptr) [[unlikely]] {
+        view.blocks_ = rows<vector_entry>("batch.blocks", flat.blocks());
+        require_at_most("batch.blocks", bounds.vector_entries_max, view.blocks_.size());
+        require_version_vector("batch.blocks", view.blocks_);
     }
     view.entries_ = entries_view(read_entries(flat, bounds));
     return view;

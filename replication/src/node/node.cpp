@@ -236,11 +236,11 @@ net::task<> node::until_directory_read() {
 }
 
 bool node::is_loading() const noexcept {
-    return impl_->is_loading();
+    return impl_->is_loading() || impl_->data().is_torn();
 }
 
 net::task<> node::caught_up() {
-    return impl_->caught_up();
+    return impl_->until_ready();
 }
 
 std::uint64_t node::cluster_time() const {

@@ -424,6 +424,13 @@ net::task<> node_impl::caught_up() {
     co_await shard_.caught_up();
 }
 
+net::task<> node_impl::until_ready() {
+    do {
+        co_await caught_up();
+        co_await shard_.until_whole();
+    } while (shard_.is_loading());
+}
+
 net::task<> node_impl::until_directory_read() {
     if (is_guest()) {
         co_await shard_.caught_up();
@@ -814,7 +821,7 @@ node_status node_impl::status(status_scope scope) const {
     node_status now;
     now.memory = memory_;
     add_data_status(loop_.now(), shard_, now);
-    if (restore_.is_pending() && !shard_.is_stopping()) {
+    if ((restore_.is_pending() && !shard_.is_stopping()) || shard_.is_torn()) {
         now.phase = codec::node_phase::loading;
         now.loading_obstacle = describe_loading();
     }

@@ -115,6 +115,8 @@ public:
     void begin_draining() noexcept { is_draining_ = true; }
 
     [[nodiscard]] net::task<> caught_up();
+    /// Like caught_up(), but also waits while the objects are torn (shard::is_torn).
+    [[nodiscard]] net::task<> until_ready();
 
     [[nodiscard]] net::task<> until_directory_read();
     [[nodiscard]] std::string describe_loading() const;

@@ -261,6 +261,15 @@ net::task<> shard::caught_up() {
     }
 }
 
+net::task<> shard::until_whole() {
+    while (is_torn() && !life_.is_closed()) {
+        static_cast<void>(co_await ticked_.wait_until(net::no_deadline));
+    }
+    if (delta_.blocks().is_torn()) {
+        throw_error(errc::stopping, fmt::format("node {} stops before it has all of a batch", self().node));
+    }
+}
+
 void shard::suspend() {
     has_loaded_.reset();
     life_.suspend();
@@ -316,7 +325,7 @@ std::string shard::describe_awaited(const opening_obstacle& obstacle) const {
 
 std::string shard::loading_obstacle() const {
     if (!is_loading()) {
-        return {};
+        return is_torn() ? "it may have only a part of a node::batch(), and waits for the rest" : "";
     }
     const opening_obstacle* const obstacle = life_.obstacle();
     if (std::string found = conflict(); !found.empty() || obstacle == nullptr) {
@@ -435,6 +444,7 @@ void shard::close() noexcept {
     unthrottled_.set();
     has_loaded_.set();
     life_.close();
+    ticked_.notify_unconditional();
     gc_.close();
     if (disk_) {
         disk_->close();

@@ -167,6 +167,10 @@ public:
 
     [[nodiscard]] bool is_stopping() const noexcept { return phase() == codec::node_phase::stopping; }
 
+    /// True while the objects may show a part of a node::batch() (block_record.hpp), unless the shard is stopping. It
+    /// works as ever then, and only its users are told to wait.
+    [[nodiscard]] bool is_torn() const noexcept { return delta_.blocks().is_torn() && !is_stopping(); }
+
     /// False while the objects may be incomplete or outdated. The ordinary shard then serves no clients. For a placed
     /// shard, shard_replica::serves() decides that.
     [[nodiscard]] bool is_current() const noexcept {
@@ -181,6 +185,8 @@ public:
 
     /// See node::caught_up().
     [[nodiscard]] net::task<> caught_up();
+    /// Waits until is_torn() is false. Throws errc::stopping if the shard stops first.
+    [[nodiscard]] net::task<> until_whole();
     /// Returns to the phase `loading`, and stays there until life_cycle::begin() is called.
     void suspend();
     /// Refuses further writes, and begins to hand the data over to a peer.

@@ -159,13 +159,13 @@ public:
     [[nodiscard]] net::task<> until_directory_read();
 
     /// True until this node has caught up or is stopped. Once the directory is read, objects can be changed during this
-    /// time, too. Becomes true again if the node is taken off the member list.
+    /// time, too. Becomes true again if the node is taken off the member list, and while it has a part of a batch().
     [[nodiscard]] bool is_loading() const noexcept;
 
-    /// Waits until this node has everything that its peers had when they were linked. node_options::life limits the
-    /// wait for an unreachable peer. But a node without data of its own waits until it has the data of a peer that has
-    /// loaded, or until all peers say that they are empty, too (life.starts_leniently turns that off). Throws
-    /// errc::stopping if the node stops first. run() must be active.
+    /// Waits until this node has everything that its peers had when they were linked, and all of each batch() that it
+    /// has a part of. node_options::life limits the wait for an unreachable peer. But a node without data of its own
+    /// waits until it has the data of a peer that has loaded, or until all peers say that they are empty, too
+    /// (life.starts_leniently turns that off). Throws errc::stopping if the node stops first. run() must be active.
     [[nodiscard]] net::task<> caught_up();
 
     /// Returns the cluster time, in microseconds since 1970 (docs/internals/cluster-time.md).
@@ -248,10 +248,9 @@ public:
         return objects_.stamp();
     }
 
-    /// Calls change(), which may change any number of objects. Other nodes see either all of these changes or none:
-    /// `node.batch([&] { from.update(...); to.update(...); })`. However, a partial result can be visible if
-    /// the changes together exceed tuning.delta.atomic_batch_bytes_max or tuning.delta.frames.object_bytes_max, or if
-    /// a peer needs a state transfer, because its batches are no longer kept.
+    /// Calls change(), which may change any number of objects. A ready node shows all of these changes or none:
+    /// `node.batch([&] { from.update(...); to.update(...); })`. It applies up to 16 MiB in one step, whether they come
+    /// as a batch or as a state transfer. Beyond that size, is_loading() is true there until it has all of them.
     template <class Change>
     void batch(Change&& change) {
         const object_store::open_batch together(objects_);

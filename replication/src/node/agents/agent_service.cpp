@@ -56,9 +56,10 @@ public:
     }
 
 private:
-    bool is_loading() const noexcept override { return node_.is_loading(); }
+    // Unlike node::is_loading(), this ignores a part of a batch, which is no reason to refuse requests.
+    bool is_loading() const noexcept override { return detail::node_access::impl(node_).is_loading(); }
 
-    net::task<> caught_up() override { return node_.caught_up(); }
+    net::task<> caught_up() override { return detail::node_access::impl(node_).caught_up(); }
 
     causal_token token() override { return node_.token(); }
 

@@ -103,7 +103,7 @@ private:
 };
 
 net::task<backup_summary> backup_run::save_cluster() {
-    if (source_.is_loading()) {
+    if (detail::node_access::impl(source_).is_loading()) {
         throw_error(errc::unavailable, "expected a node that has loaded its data: await node::caught_up()");
     }
     const node_options& settings = services_.options();

@@ -101,6 +101,9 @@ std::uint64_t batch_builder::close(net::monotonic_time now) {
     run.must_be_atomic = context_.objects.is_kept_together();
     writer_.clear();
     try {
+        if (context_.blocks.take_published()) [[unlikely]] {
+            announce_blocks(now, context_.blocks.last());
+        }
         for (std::size_t index = 0; index < run.all.size(); ++index) {
             prefetch_ahead(run.all, index);
             add(now, run, index);
@@ -125,7 +128,7 @@ std::uint64_t batch_builder::close(net::monotonic_time now) {
     check();
     const std::uint64_t last = context_.joined.vector.at(context_.objects.self());
     if (run.must_be_atomic) {
-        context_.kept_together.advance(context_.objects.self(), last);
+        context_.blocks.add(context_.objects.self(), last);
     }
     return last;
 }
@@ -142,6 +145,18 @@ void batch_builder::announce_restored(net::monotonic_time now, const crdt::dot_v
         log(now, head.first, head.last, 0, std::move(frames));
     }
     context_.joined.dots.merge(dots);
+}
+
+void batch_builder::announce_blocks(net::monotonic_time now, const batch_vector& batches) {
+    const std::vector<codec::vector_entry> all = to_wire(batches);
+    const std::size_t room = entries_per_frame(context_.options.filled());
+    for (std::size_t first = 0; first < all.size(); first += room) {
+        const codec::batch_head head = next_head({}, false);
+        batch_frames frames;
+        frames.emplace_back(
+            writer_.finish(head, {}, std::span(all).subspan(first, std::min(room, all.size() - first))));
+        log(now, head.first, head.last, 0, std::move(frames));
+    }
 }
 
 void batch_builder::add(net::monotonic_time now, closing& run, std::size_t index) {
@@ -168,7 +183,7 @@ void batch_builder::end_batch(net::monotonic_time now, closing& run, std::size_t
         atomic_member added;
         added.entries = std::exchange(writer_, codec::entries_writer(context_.options.filled()));
         added.is_last = end == run.all.size();
-        return add_to_atomic(now, run, std::move(added), bytes);
+        return add_to_atomic(run, std::move(added), bytes);
     }
     const codec::batch_head head = next_head(run, end == run.all.size());
     const std::size_t changes = writer_.size();
@@ -185,7 +200,7 @@ void batch_builder::add_large(net::monotonic_time now, closing& run, std::uint64
         const std::size_t parts =
             delta_.size() / codec::part_bytes_max(key.size(), context_.options.filled()) + 1;
         const std::size_t bytes = delta_.size() + parts * (key.size() + frame_overhead);
-        return add_to_atomic(now, run, {{}, type, key, delta_.split_off(), is_last}, bytes);
+        return add_to_atomic(run, {{}, type, key, delta_.split_off(), is_last}, bytes);
     }
     const codec::batch_head head = next_head(run, is_last);
     std::vector<batch_piece> pieces;
@@ -212,20 +227,20 @@ bool batch_builder::checksum_first() {
     return !unchecked_.empty();
 }
 
-void batch_builder::add_to_atomic(net::monotonic_time now, closing& run, atomic_member added,
-                                  std::size_t bytes) {
+void batch_builder::add_to_atomic(closing& run, atomic_member added, std::size_t bytes) {
     run.atomic.push_back(std::move(added));
     run.atomic_bytes += bytes;
-    // Receivers keep a whole atomic batch in memory until its last frame has arrived, so its size is limited.
-    if (run.atomic_bytes > std::min<std::size_t>(context_.options.atomic_batch_bytes_max,
-                                                 context_.options.frames.object_bytes_max)) {
-        run.must_be_atomic = false;
-        end_atomic(now, run);
-    }
 }
 
 void batch_builder::end_atomic(net::monotonic_time now, closing& run) {
-    const bool is_atomic = run.must_be_atomic;
+    // Receivers keep a whole atomic batch in memory until its last frame has arrived, so its size is limited. A single
+    // batch is joined in one step anyway.
+    const bool is_atomic = run.atomic_bytes <= context_.atomic_bytes_max() || run.atomic.size() == 1;
+    if (!is_atomic) {
+        batch_vector whole;
+        whole.advance(context_.objects.self(), next_head(run, false, run.atomic.size()).last);
+        announce_blocks(now, whole);
+    }
     const std::uint64_t first = next_head(run, false).first;
     const std::uint64_t last = first + run.atomic.size() - 1;
     std::vector<batch_piece> pieces;

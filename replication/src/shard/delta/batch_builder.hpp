@@ -11,7 +11,8 @@
 //
 // Changes that are kept together (object_store::keep_together) fill one or more batches, which form an atomic
 // batch. Each of them has a number of its own, but the batch log stores them as one entry. They are therefore sent,
-// forwarded and evicted together, and no version vector covers only some of them. Not thread-safe.
+// forwarded and evicted together, and no version vector covers only some of them. If they are too large for that,
+// they are ordinary batches, after one that announces them (block_record.hpp). Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/batch.hpp>
@@ -117,7 +118,7 @@ private:
         /// For codec::batch_head.
         std::uint64_t last_dot = 0;
         bool has_states = false;
-        /// True if the batches must form an atomic batch. They are then collected in `atomic`.
+        /// True if the batches hold a block. They are then collected in `atomic`.
         bool must_be_atomic = false;
         std::vector<atomic_member> atomic;
         /// Upper bound for the size of the atomic batch's frames.
@@ -129,9 +130,11 @@ private:
     void end_batch(net::monotonic_time now, closing& run, std::size_t end);
     /// Makes a multi-part batch for a single change that does not fit into one frame.
     void add_large(net::monotonic_time now, closing& run, std::uint64_t type, std::size_t index);
-    void add_to_atomic(net::monotonic_time now, closing& run, atomic_member added, std::size_t bytes);
+    static void add_to_atomic(closing& run, atomic_member added, std::size_t bytes);
+    /// Makes batches without entries, which say that the next ones bring a part of the blocks in `batches`.
+    void announce_blocks(net::monotonic_time now, const batch_vector& batches);
     /// Appends the collected batches to the batch log as one atomic batch. Appends them as ordinary batches instead if
-    /// there is only one, or if their total size exceeds the limit for an atomic batch.
+    /// their total size exceeds the limit for an atomic batch.
     void end_atomic(net::monotonic_time now, closing& run);
     /// Clears the pending changes of the objects before index `end`, since these changes are now in batches.
     void settle(closing& run, std::size_t end);

@@ -90,6 +90,11 @@ void batch_receiver::receive_batch(net::monotonic_time now, const codec::receive
         }
         end_member(now, batch.head());
     } else if (is_wanted) {
+        if (!batch.blocks().empty()) [[unlikely]] {
+            const std::vector<codec::vector_entry> blocks(batch.blocks().begin(), batch.blocks().end());
+            context_.acks.guard().check_vector(from_.peer, blocks, context_.joined.vector.entries());
+            context_.blocks.expect(from_wire(blocks));
+        }
         batch_frames frames;
         frames.emplace_back(frame.share());
         if (join(now, batch.head(), [&](batch_joiner& joiner) { joiner.join(batch); })) {
@@ -141,7 +146,7 @@ void batch_receiver::log(net::monotonic_time now, const codec::batch_head& head,
         context_.acks.schedule(net::later(now, context_.options.acks.interval));
     }
     if (head.group_last != 0) [[unlikely]] {
-        context_.kept_together.advance(origin, head.last);
+        context_.blocks.add(origin, head.last);
     }
     if (head.first == 1) [[unlikely]] {
         context_.acks.announce_origin(now, origin);

@@ -7,12 +7,15 @@
 #include <phoenix/replication/status.hpp>
 
 #include "base/part_options.hpp"
+#include "shard/delta/block_record.hpp"
 #include "shard/delta/corruption_check.hpp"
 #include "shard/delta/joined_batches.hpp"
 #include "shard/delta/watermarks.hpp"
 #include "shard/progress/ack_exchange.hpp"
 #include "shard/progress/change_history.hpp"
 
+#include <algorithm>
+#include <cstddef>
 #include <map>
 #include <set>
 
@@ -21,6 +24,11 @@ namespace phoenix::replication {
 /// Each part keeps a reference to the context. The replicator owns all referenced objects except the store and
 /// the member list.
 struct delta_context {
+    /// The most bytes that a node holds back in order to join them in one step.
+    [[nodiscard]] std::size_t atomic_bytes_max() const noexcept {
+        return std::min<std::size_t>(options.atomic_batch_bytes_max, options.frames.object_bytes_max);
+    }
+
     object_store& objects;
     const delta_options& options;
     joined_batches& joined;
@@ -35,8 +43,7 @@ struct delta_context {
     crdt::buffer_allocator buffers{options.buffer_bytes_max / 2};
     /// For each origin other than this process, the links whose peers have subscribed to its batches.
     std::map<crdt::replica_id, std::set<link_id>> subscribers = {};
-    /// For each origin, the last batch that may hold a block: changes that must become visible together.
-    batch_vector kept_together = {};
+    block_record blocks{joined.vector};
     watermarks marks{objects, joined.vector, history};
 };
 

@@ -518,7 +518,7 @@ net::task<> persistence::write_snapshot_to(std::string path) {
     };
     const snapshot_head written = co_await replication::write_snapshot(
         path, head, std::move(content), objects_, delta_.marks(), delta_.options().frames,
-        log_.options().snapshot_compression, gate);
+        log_.options().snapshot_compression, gate, &delta_.blocks().last());
     PHOENIX_ASSERT(head.next_record <= journal_->durable() + 1,
                    "a snapshot is complete only once the journal is durable up to its position",
                    head.next_record, journal_->durable());

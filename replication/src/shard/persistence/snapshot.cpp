@@ -71,7 +71,7 @@ struct head_payload {
 net::task<snapshot_head> write_snapshot(std::string path, snapshot_head head, snapshot_content content,
                                         const object_store& objects, const watermarks& marks,
                                         codec::limits limits, codec::compression algorithm,
-                                        snapshot_gate until_durable) {
+                                        snapshot_gate until_durable, const batch_vector* blocks) {
     const codec::limits vectors = any_limits();
     net::file file = co_await net::file::open(path, write_or_create);
     co_await net::sync_directory(directory_of(path));
@@ -91,6 +91,7 @@ net::task<snapshot_head> write_snapshot(std::string path, snapshot_head head, sn
     content.vectors.write_to(begin);
     begin.latest = {content.latest.wall_us, content.latest.logical};
     begin.objects = objects.size();
+    begin.has_blocks = true;
     co_await write_snapshot_frame(frames, codec::encode(begin, vectors));
     transfer_source source(head.id, objects, 0, {}, readable_types(objects, {}));
     source.carry(marks, content.vectors.has);
@@ -106,6 +107,9 @@ net::task<snapshot_head> write_snapshot(std::string path, snapshot_head head, sn
         if (must_pause && turn == here.statistics().turns) {
             co_await net::next_turn();
         }
+    }
+    if (blocks != nullptr) {
+        begin.blocks = to_wire(*blocks);
     }
     co_await write_snapshot_frame(frames, codec::encode(begin, vectors));
     co_await frames.flush();
@@ -198,10 +202,11 @@ public:
             return;
         }
         case codec::frame_kind::transfer_begin: {
+            const auto begin = codec::decode<codec::transfer_begin>(frame, limits_);
             if (has_ended_) {
+                content.vectors.blocks = from_wire(begin.has_blocks ? begin.blocks : begin.has);
                 return;
             }
-            const auto begin = codec::decode<codec::transfer_begin>(frame, limits_);
             target_.begin(begin);
             content.vectors = target_.vectors();
             total_ = begin.objects;

@@ -16,7 +16,7 @@
 //
 // The vectors and the watermark are those of the start, so the node must drop no tombstones meanwhile. Any other watermark
 // that applies to an object is saved as tombstones in it. The `transfer_begin` is repeated after the objects, so that a
-// salvage finds the watermark even if the first block is damaged.
+// salvage finds the watermark even if the first block is damaged. Only that copy has all `blocks` (block_record.hpp).
 #pragma once
 
 #include <phoenix/codec/detail/frame_reader.hpp>
@@ -65,12 +65,12 @@ using snapshot_gate = std::function<net::task<batch_vector>()>;
 
 /// Replaces the file with a snapshot. `content` describes the node at the time of the call; its fields `covered` and
 /// `is_complete` are ignored. Returns the head with its sizes set. Yields to other tasks often. Throws
-/// std::system_error, in which case the file's previous content may be lost.
-[[nodiscard]] net::task<snapshot_head> write_snapshot(std::string path, snapshot_head head,
-                                                      snapshot_content content, const object_store& objects,
-                                                      const watermarks& marks, codec::limits limits,
-                                                      codec::compression algorithm,
-                                                      snapshot_gate until_durable);
+/// std::system_error, in which case the file's previous content may be lost. `blocks` is block_record::last(), which
+/// may rise meanwhile; null if there are no blocks.
+[[nodiscard]] net::task<snapshot_head>
+write_snapshot(std::string path, snapshot_head head, snapshot_content content, const object_store& objects,
+               const watermarks& marks, codec::limits limits, codec::compression algorithm,
+               snapshot_gate until_durable, const batch_vector* blocks = nullptr);
 
 /// Size of a snapshot's head. The blocks follow it.
 inline constexpr std::size_t snapshot_head_bytes = 4096;

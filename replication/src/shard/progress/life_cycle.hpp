@@ -50,6 +50,8 @@ public:
     /// Makes no further calls of the host.
     void close() noexcept { is_closed_ = true; }
 
+    [[nodiscard]] bool is_closed() const noexcept { return is_closed_; }
+
     /// Says whether the node has data of its own, as it has at first and once it has opened. Without such data, it needs
     /// evidence in order to open (start_evidence.hpp).
     void set_has_data(bool has_data);

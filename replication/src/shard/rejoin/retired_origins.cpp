@@ -101,7 +101,7 @@ void retired_origins::adopt(net::monotonic_time now, const batch_vector::entry& 
     batch_vector retired;
     retired.advance(summary.replica, summary.counter);
     context_.joined.log.erase_retired(retired);
-    context_.kept_together.shorten(summary);
+    context_.blocks.shorten(summary);
     // A subscriber of the summary's own origin still has to learn that it needs a transfer.
     std::erase_if(context_.subscribers,
                   [&](const auto& each) { return retired.at(each.first) == batch_vector::retired; });

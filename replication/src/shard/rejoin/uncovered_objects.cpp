@@ -127,6 +127,7 @@ std::size_t uncovered_objects::publish(std::size_t index) {
     }
     crdt::byte_writer state(crdt::large_strings::shared);
     context_.objects.write_state(*found, state);
+    context_.blocks.note_published();
     context_.marks.publish(index);
     const crdt::replica_id& self = context_.objects.self();
     last_batch_ = {};

@@ -191,6 +191,7 @@ void replicator::offer_to_subscribers(const crdt::replica_id& origin) {
 void replicator::tick(net::monotonic_time now, protocol_output& out) {
     next_tick_ = net::no_deadline;
     // The rare cases come first, since they may add changes to the open batch.
+    wake_at(context_.blocks.serve(now, acks_, 3 * options_.stall_max, out_));
     wake_at(rejoin_.serve(now));
     close_batch_if_due(now);
 
@@ -466,7 +467,7 @@ void replicator::begin_incarnation(net::monotonic_time now, std::uint64_t incarn
     }
     joined_.dots = std::move(all.dots);
     joined_.log.trim(0, [](const crdt::replica_id&, std::uint64_t) { return true; });
-    context_.kept_together = joined();
+    context_.blocks.rename(renamed({context_.blocks.last()}, renaming).batches);
     history_ = {};
     context_.marks.rename_origins(renaming);
 }
@@ -494,8 +495,9 @@ void replicator::check() const noexcept {
 }
 
 void replicator::restore_vectors(const transfer_vectors& saved) {
-    // A snapshot does not say which of its batches were atomic.
-    context_.kept_together.merge(saved.has);
+    if (members().is_cluster()) {
+        context_.blocks.expect(saved.blocks);
+    }
     for (const auto& [origin, number] : saved.has) {
         joined_.vector.advance(origin, number);
     }
@@ -512,8 +514,11 @@ void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame
     if (head.last <= joined) {
         return;
     }
-    if (head.group_last != 0) {
-        context_.kept_together.advance(origin, head.last);
+    // After a gap, a delta may repeat a change of a missing block, as that of a counter does.
+    if (head.group_last != 0 || (head.first > joined + 1 && !context_.blocks.last().empty())) {
+        batch_vector whole;
+        whole.advance(origin, head.last);
+        context_.blocks.expect(whole);
     }
     // The verdict from the batch's arrival stands, since this machine's clock may be wrong now.
     if (!is_stamp_refused) {
@@ -525,6 +530,10 @@ void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame
         joiner.join(each);
     }
     const std::vector<std::size_t> changed = joiner.changed();
+    if (changed.empty() && frames.front().kind() == frame_kind::batch) {
+        const auto blocks = codec::batch_view::read(frames.front().payload(), limits).blocks();
+        context_.blocks.expect(from_wire(std::vector(blocks.begin(), blocks.end())));
+    }
     if (!joiner.dropped().empty()) {
         out_.log(net::log_level::warning, "entry_dropped",
                  fmt::format("the journal has a batch of node {} with an invalid entry: {}",

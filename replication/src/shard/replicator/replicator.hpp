@@ -189,7 +189,7 @@ public:
 
     // --- Recovery of a node's former state, before its first link.
 
-    /// Records that the objects in the store contain all changes of these batches.
+    /// Records that the objects in the store contain all changes of these batches, and perhaps a part of their blocks.
     void restore_vectors(const transfer_vectors& saved);
 
     /// Takes the place of restore_vectors() if the store may lack objects. The objects for which `is_whole` returns true
@@ -233,6 +233,8 @@ public:
     [[nodiscard]] batch_vector covered() const { return rejoin_.covered(); }
 
     [[nodiscard]] bool is_covered() const noexcept { return rejoin_.is_covered(); }
+
+    [[nodiscard]] const block_record& blocks() const noexcept { return context_.blocks; }
 
     [[nodiscard]] const member_list& members() const noexcept { return context_.members; }
 

@@ -68,7 +68,7 @@ void backlog_watch::measure_some(net::monotonic_time now) {
     const bool must_be_atomic = transfer_.has_blocks();
     if (must_be_atomic) {
         // The rest is for the objects that change before the transfer begins.
-        sum.bytes_max = std::min<std::uint64_t>(sum.bytes_max, transfer_.atomic_bytes_max() / 8 * 7);
+        sum.bytes_max = std::min<std::uint64_t>(sum.bytes_max, transfer_.at_once_bytes_max() / 8 * 7);
     }
     crdt::byte_writer state(crdt::large_strings::shared);
     net::background_slice time = objects.background();

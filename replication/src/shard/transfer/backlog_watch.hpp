@@ -8,7 +8,7 @@
 // take at most half of the batches' bytes, the sender skips the batches. So the staleness of a slow peer depends on the
 // size of the changed objects, and not on the rate of writes.
 //
-// If the peer lacks a block, the objects must also fit into an atomic transfer (outgoing_transfer.hpp).
+// If the peer lacks a block, the objects must also fit into a transfer that is read at once (outgoing_transfer.hpp).
 //
 // A measurement ends as soon as the objects are too large, and is repeated only when the backlog has doubled. Its cost
 // is therefore in proportion to the backlog. Not thread-safe.

@@ -20,6 +20,13 @@ namespace {
 
 constexpr net::nanoseconds between_incomplete_warnings = std::chrono::minutes(10);
 
+/// Held frames are dropped if their transfer breaks off. After this many losses, a node joins them as they come, so
+/// that the next transfer can resume. Otherwise, it might never catch up over a bad link.
+constexpr int dropped_transfers_max = 3;
+
+/// The most objects that a node sweeps in one step. That takes about as long as joining the largest atomic batch.
+constexpr std::size_t objects_swept_at_once_max = 500'000;
+
 [[nodiscard]] std::string explain_sync_failure(errc code, node_id peer, std::uint64_t received) {
     const std::string objects = fmt::format("{} object{}", received, received == 1 ? "" : "s");
     switch (code) {
@@ -259,7 +266,8 @@ transfer_target* incoming_transfer::find(const peer_link& from, std::uint64_t tr
 void incoming_transfer::acknowledge(net::monotonic_time now, const peer_link& from, std::uint64_t messages) {
     target_->progress = now;
     context_.out.send(from.id,
-                      codec::encode(codec::transfer_ack{target_->id(), messages}, context_.options.frames));
+                      codec::encode(codec::transfer_ack{target_->id(), messages, target_->held_bytes() > 0},
+                                    context_.options.frames));
 }
 
 bool incoming_transfer::cancel_if_unreported(net::monotonic_time now, const peer_link& from,
@@ -287,14 +295,26 @@ void incoming_transfer::receive_begin(net::monotonic_time now, const peer_link& 
     ack_guard& guard = context_.acks.guard();
     guard.check_vector(from.peer, message.has, joined);
     guard.check_vector(from.peer, message.mark_batches, joined);
-    target->begin(message);
+    guard.check_vector(from.peer, message.blocks, joined);
+    const bool is_repeated = target->has_begun();
+    const bool adds_blocks =
+        is_repeated && !message.has_more && !message.is_atomic && !message.blocks.empty();
+    if (adds_blocks) {
+        if (!must_hold(0)) {
+            // The batches of the earlier blocks have arrived.
+            release(from);
+        }
+        target->add_blocks(from_wire(message.blocks));
+    } else {
+        target->begin(message);
+    }
     target->progress = now;
-    const auto& [has, dots, mark] = target->vectors();
-    guard.check_room(
-        from.peer, 0,
-        std::max({has.size(), mark.batches.size(), static_cast<std::size_t>(std::ranges::distance(dots)),
-                  static_cast<std::size_t>(std::ranges::distance(mark.dots))}));
-    if (message.has_more) {
+    const auto& [has, dots, mark, blocks] = target->vectors();
+    guard.check_room(from.peer, 0,
+                     std::max({has.size(), blocks.size(), mark.batches.size(),
+                               static_cast<std::size_t>(std::ranges::distance(dots)),
+                               static_cast<std::size_t>(std::ranges::distance(mark.dots))}));
+    if (message.has_more || adds_blocks) {
         return;
     }
     if (dots.at(context_.objects.self()) > context_.objects.dots().floor || !mark.dots.leq(dots) ||
@@ -311,12 +331,10 @@ void incoming_transfer::receive_begin(net::monotonic_time now, const peer_link& 
         finish_sync(now, from, errc::incomplete);
         return cancel(now, from);
     }
-    if (message.has_blocks) {
-        for (const auto& [origin, number] : has) {
-            context_.kept_together.advance(origin, std::min(number, from.has.at(origin)));
-        }
-    }
     context_.acks.guard().receive_timestamp(target->latest());
+    if (is_repeated) {
+        return;
+    }
     // The peer's present vector would not do: its acks overtake the objects that it has read earlier.
     context_.marks.begin_transfer(from.peer, mark, !context_.marks.own().batches.leq(reported_));
     target->apply(context_.marks);
@@ -328,14 +346,36 @@ void incoming_transfer::take(net::monotonic_time now, const peer_link& from,
     if (cancel_if_unreported(now, from, target_->vectors().mark.batches)) {
         return;
     }
-    if (target_->is_atomic()) {
+    if (target_->is_atomic() || must_hold(frame.bytes().size())) {
         return acknowledge(now, from, target_->hold(frame.share(), context_.options.frames.object_bytes_max));
     }
+    release(from);
+    std::vector<std::size_t> repaired;
+    acknowledge(now, from, join(changed_by(from, repaired)));
+}
+
+bool incoming_transfer::would_tear() const noexcept {
+    return !target_->vectors().blocks.leq(context_.joined.vector.entries()) && context_.acks.has_opened() &&
+           !context_.blocks.is_torn();
+}
+
+bool incoming_transfer::must_hold(std::size_t bytes) const noexcept {
+    return would_tear() && dropped_ < dropped_transfers_max &&
+           target_->held_bytes() + bytes <= context_.atomic_bytes_max();
+}
+
+void incoming_transfer::release(const peer_link& from) {
+    context_.blocks.expect(target_->vectors().blocks);
+    std::vector<std::size_t> repaired;
+    target_->take_held(context_.objects, context_.options.frames, changed_by(from, repaired));
+}
+
+std::vector<std::size_t>& incoming_transfer::changed_by(const peer_link& from,
+                                                        std::vector<std::size_t>& repaired) {
     // If this node has all batches of the peer, a full sync only repairs objects, or brings back records of removals
     // that were forgotten here. Neither needs to be published.
     const bool is_repair = sync_ && from.has.leq(context_.joined.vector.entries());
-    std::vector<std::size_t> repaired;
-    acknowledge(now, from, join(is_repair ? repaired : rejoin_.uncovered().changed_by(from)));
+    return is_repair ? repaired : rejoin_.uncovered().changed_by(from);
 }
 
 void incoming_transfer::receive_objects(net::monotonic_time now, const peer_link& from,
@@ -376,9 +416,8 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
     if (cancel_if_unreported(now, from, target->vectors().mark.batches)) {
         return;
     }
-    if (target->is_atomic()) {
-        target->take_held(context_.objects, context_.options.frames, rejoin_.uncovered().changed_by(from));
-    }
+    const bool is_one_step = would_tear();
+    release(from);
     if (cancel_if_unreported(now, from, target->finish(message))) {
         return;
     }
@@ -405,6 +444,12 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
     context_.marks.begin_sweep(std::move(message.omitted));
     last_frame_ = std::move(message);
     target->progress = now;
+    if (is_one_step &&
+        (!context_.marks.lacks_theirs() || context_.objects.size() <= objects_swept_at_once_max)) {
+        while (!context_.marks.sweep_some()) {
+        }
+        complete(now, from);
+    }
 }
 
 void incoming_transfer::complete(net::monotonic_time now, const peer_link& from) {
@@ -452,6 +497,7 @@ void incoming_transfer::cancel(net::monotonic_time now, const peer_link& from) {
 }
 
 void incoming_transfer::end(net::monotonic_time now, const batch_vector& covering, bool is_complete) {
+    dropped_ = is_complete ? 0 : dropped_ + (target_->held_bytes() > 0 ? 1 : 0);
     context_.marks.end_transfer(is_complete);
     last_frame_.reset();
     rejoin_.uncovered().cover_by(covering, now);

@@ -13,6 +13,10 @@
 // If this node lacks the sender's watermark, the transfer ends with a *sweep* of the objects that were not sent
 // (shard/delta/watermarks.hpp). That can take many turns.
 //
+// Objects that may show a part of a block (shard/delta/block_record.hpp) are held back, so that the node stays ready.
+// The end of the transfer then joins them, sweeps, and adopts the vector, all in one step. If they are too large for
+// that, they are joined as they come, and the node is torn until it has the batches of the blocks.
+//
 // A full sync is a transfer of all objects that the user has requested. Nothing depends on it, so it is refused
 // whenever it could do harm. Not thread-safe.
 #pragma once
@@ -121,6 +125,15 @@ private:
     /// Joins the objects of a frame by calling join(changed), or holds them, and acknowledges the frame.
     template <class Join>
     void take(net::monotonic_time now, const peer_link& from, const codec::received_frame& frame, Join join);
+    /// True if this node is ready, and joining a part of the transfer would end that.
+    [[nodiscard]] bool would_tear() const noexcept;
+    /// True if the next `bytes` of the transfer are held back.
+    [[nodiscard]] bool must_hold(std::size_t bytes) const noexcept;
+    /// Joins the frames that were held back, and lets further objects follow them.
+    void release(const peer_link& from);
+    /// Returns the list to which the objects that the transfer changes must be added; `repaired` if none.
+    [[nodiscard]] std::vector<std::size_t>& changed_by(const peer_link& from,
+                                                       std::vector<std::size_t>& repaired);
     void receive_behind(const peer_link& from, const codec::received_frame& frame);
     void receive_begin(net::monotonic_time now, const peer_link& from, const codec::received_frame& frame);
     void receive_objects(net::monotonic_time now, const peer_link& from, const codec::received_frame& frame);
@@ -153,6 +166,8 @@ private:
     /// The requested full sync. If `target_` is set too, it is the transfer for this request.
     std::optional<sync_request> sync_;
     std::uint64_t requests_ = 0;
+    /// The number of transfers whose held frames were dropped, since the last complete one.
+    int dropped_ = 0;
     /// The link of the last completed transfer. Peers take turns, since each may offer one transfer after another.
     link_id last_source_{};
     std::map<link_id, batch_vector> announced_;

@@ -11,9 +11,21 @@
 
 #include <algorithm>
 #include <array>
+#include <span>
 #include <utility>
 
 namespace phoenix::replication {
+
+namespace {
+
+/// Returns the size with which a frame of a transfer counts for the window.
+[[nodiscard]] std::size_t windowed_bytes(const codec::frame& frame) noexcept {
+    const bool has_objects = frame.kind() == codec::frame_kind::transfer_objects ||
+                             frame.kind() == codec::frame_kind::transfer_part;
+    return has_objects ? frame.bytes().size() : 0;
+}
+
+} // namespace
 
 std::vector<codec::vector_entry> outgoing_transfer::missing_at_peer(std::size_t entries_max) const {
     std::vector<codec::vector_entry> missing;
@@ -51,6 +63,8 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_r
     if (source_ && !source_->is_over()) {
         throw_error(errc::protocol_violation, "expected one transfer at a time, found a request for another");
     }
+    queued_.clear();
+    queued_bytes_ = 0;
     capture_vectors();
     select_objects(message);
     sender_.set_progress(now);
@@ -65,27 +79,29 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_r
     is_optional_ = is_optional_ && is_catching_up && !sender_.needs_transfer();
     stage_ = is_catching_up && has_blocks() ? stage::deferred : stage::stepwise;
     if (stage_ == stage::stepwise) {
-        send_begin();
+        queue_begin(false);
+        send_queued();
     }
     check();
 }
 
-void outgoing_transfer::send_begin() {
+void outgoing_transfer::queue_begin(bool is_atomic) {
     const crdt::timestamp& latest = context_.objects.timestamps().last();
     codec::transfer_begin begin{.transfer = source_->id(),
                                 .latest = {latest.wall_us, latest.logical},
                                 .objects = objects_expected_,
-                                .has_blocks = has_blocks(),
-                                .is_atomic = stage_ == stage::atomic,
+                                .is_atomic = is_atomic,
                                 .is_complete = is_complete_,
                                 .skipped = context_.objects.skipped_types()};
     brings_.write_to(begin);
+    begin.blocks = take_new_blocks();
 
     using message = codec::transfer_begin;
-    const std::array lists{&message::has, &message::dots, &message::mark_batches, &message::mark_dots};
+    const std::array lists{&message::has, &message::dots, &message::mark_batches, &message::mark_dots,
+                           &message::blocks};
     const std::size_t room = entries_per_frame(context_.options.frames);
-    std::size_t left =
-        begin.has.size() + begin.dots.size() + begin.mark_batches.size() + begin.mark_dots.size();
+    std::size_t left = begin.has.size() + begin.dots.size() + begin.mark_batches.size() +
+                       begin.mark_dots.size() + begin.blocks.size();
     for (const auto list : lists) {
         for (std::vector<codec::vector_entry>& rest = begin.*list; left > room && !rest.empty();) {
             const std::size_t count = std::min(room, rest.size());
@@ -93,17 +109,55 @@ void outgoing_transfer::send_begin() {
             (page.*list).assign(rest.end() - static_cast<std::ptrdiff_t>(count), rest.end());
             rest.resize(rest.size() - count);
             left -= count;
-            context_.out.send(to_.id, codec::encode(page, context_.options.frames));
+            queue(codec::encode(page, context_.options.frames));
         }
     }
-    context_.out.send(to_.id, codec::encode(begin, context_.options.frames));
+    queue(codec::encode(begin, context_.options.frames));
+}
+
+std::vector<codec::vector_entry> outgoing_transfer::take_new_blocks() {
+    std::vector<codec::vector_entry> added;
+    for (const auto& [origin, number] : context_.blocks.last()) {
+        if (number > std::max(to_.has.at(origin), brings_.blocks.at(origin))) {
+            added.push_back({to_wire(origin), number});
+            brings_.blocks.advance(origin, number);
+        }
+    }
+    return added;
+}
+
+void outgoing_transfer::queue_new_blocks() {
+    const std::vector<codec::vector_entry> added = take_new_blocks();
+    const std::size_t room = entries_per_frame(context_.options.frames);
+    for (std::size_t first = 0; first < added.size(); first += room) {
+        const auto page = std::span(added).subspan(first, std::min(room, added.size() - first));
+        queue(codec::encode(
+            codec::transfer_begin{.transfer = source_->id(), .blocks = {page.begin(), page.end()}},
+            context_.options.frames));
+    }
+}
+
+void outgoing_transfer::queue(codec::frame next) {
+    queued_.push_back(std::move(next));
+    queued_bytes_ += windowed_bytes(queued_.back());
+}
+
+void outgoing_transfer::send_queued() {
+    for (; !queued_.empty(); queued_.pop_front()) {
+        const std::size_t bytes = windowed_bytes(queued_.front());
+        if (bytes > 0 && in_flight() >= context_.options.transfer_window_bytes) {
+            return;
+        }
+        queued_bytes_ -= bytes;
+        context_.out.send(to_.id, std::move(queued_.front()));
+    }
 }
 
 bool outgoing_transfer::has_blocks() const noexcept {
-    return context_.objects.is_kept_together() || !context_.kept_together.leq(to_.has);
+    return context_.objects.is_kept_together() || !context_.blocks.last().leq(to_.has);
 }
 
-std::size_t outgoing_transfer::atomic_bytes_max() const noexcept {
+std::size_t outgoing_transfer::at_once_bytes_max() const noexcept {
     return std::min<std::size_t>(context_.options.transfer_window_bytes,
                                  context_.options.frames.object_bytes_max);
 }
@@ -119,18 +173,63 @@ bool outgoing_transfer::send_atomic(const codec::limits& filled) {
     std::vector<codec::frame> frames;
     while (!whole.is_over()) {
         frames.push_back(whole.next(context_.objects, filled, context_.corruption));
-        if (whole.bytes() > atomic_bytes_max() || whole.is_between_slices()) {
+        if (whole.bytes() > at_once_bytes_max() || whole.is_between_slices()) {
             return false;
         }
     }
     source_.emplace(std::move(whole));
     stage_ = stage::atomic;
     capture_vectors();
-    send_begin();
+    queue_begin(true);
     for (codec::frame& each : frames) {
-        context_.out.send(to_.id, std::move(each));
+        queue(std::move(each));
     }
+    send_queued();
     return true;
+}
+
+void outgoing_transfer::read_some(const codec::limits& filled) {
+    queue_new_blocks();
+    net::background_slice time = context_.objects.background();
+    for (time.begin(); has_room();) {
+        if (wants_cut() && !source_->has_objects(context_.objects)) {
+            return read_cut(filled);
+        }
+        codec::frame next = source_->next(context_.objects, filled, context_.corruption, &time);
+        const std::size_t steps = net::background_slice::steps_for_bytes(next.bytes().size());
+        queue(std::move(next));
+        if (time.spend(steps) || source_->is_between_slices()) {
+            break;
+        }
+    }
+}
+
+bool outgoing_transfer::wants_cut() const {
+    // A peer that is loading shows nothing yet, so it need not cost this node a long turn.
+    if (source_->is_repeating() || to_.phase != codec::node_phase::open) {
+        return false;
+    }
+    const bool has_later_block = std::ranges::any_of(brings_.blocks, [this](const batch_vector::entry& each) {
+        return each.counter > std::max(brings_.has.at(each.replica), to_.has.at(each.replica));
+    });
+    // This node may have adopted another watermark meanwhile, for which the peer would have to sweep.
+    const watermark& mark = context_.marks.own();
+    return has_later_block && (mark == brings_.mark || mark.batches.leq(to_.has));
+}
+
+void outgoing_transfer::read_cut(const codec::limits& filled) {
+    source_->repeat_changed(context_.objects);
+    for (const std::uint64_t before = source_->bytes();
+         source_->bytes() - before <= context_.atomic_bytes_max();) {
+        codec::frame next = source_->next(context_.objects, filled, context_.corruption);
+        if (source_->is_over()) {
+            brings_.has.merge(from_wire(missing_at_peer()));
+            brings_.dots = context_.joined.dots;
+            queue_begin(true);
+            return queue(std::move(next));
+        }
+        queue(std::move(next));
+    }
 }
 
 bool outgoing_transfer::withdraw_for_blocks() {
@@ -179,7 +278,7 @@ void outgoing_transfer::select_objects(const codec::transfer_request& message) {
 void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_ack& message) {
     // The peer repeats its last ack during a long sweep.
     if (source_ && source_->id() == message.transfer &&
-        (source_->acked(message.messages) || (is_complete_ && source_->is_over()))) {
+        (source_->acked(message.messages, message.is_held) || (is_complete_ && source_->is_over()))) {
         sender_.set_progress(now);
     }
     check();
@@ -193,6 +292,7 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_c
         }
         interrupt();
         source_.reset();
+        queued_.clear();
         sender_.recheck();
         sender_.set_progress(now);
     }
@@ -233,20 +333,15 @@ bool outgoing_transfer::serve() {
     }
     if (stage_ == stage::deferred) {
         stage_ = stage::stepwise;
-        send_begin();
+        queue_begin(false);
     }
     source_->carry(context_.marks, to_.has);
-    net::background_slice time = context_.objects.background();
-    for (time.begin(); has_room();) {
-        codec::frame next = source_->next(context_.objects, filled, context_.corruption, &time);
-        const std::size_t steps = net::background_slice::steps_for_bytes(next.bytes().size());
-        context_.out.send(to_.id, std::move(next));
-        if (time.spend(steps) || source_->is_between_slices()) {
-            break;
-        }
+    if (has_room()) {
+        read_some(filled);
     }
+    send_queued();
     check();
-    if (!source_->is_over() || !brings_.has.leq(to_.has)) {
+    if (!source_->is_over() || !queued_.empty() || !brings_.has.leq(to_.has)) {
         return has_room();
     }
     source_.reset();
@@ -262,8 +357,8 @@ bool outgoing_transfer::serve() {
 
 void outgoing_transfer::check() const noexcept {
     const std::size_t frame_max = codec::frame_bytes(context_.options.filled().frame_bytes_max);
-    PHOENIX_ASSERT(!source_ || source_->in_flight() < context_.options.transfer_window_bytes + frame_max,
-                   "a transfer exceeds its window by less than a frame", source_ ? source_->in_flight() : 0,
+    PHOENIX_ASSERT(!source_ || in_flight() < context_.options.transfer_window_bytes + frame_max,
+                   "a transfer exceeds its window by less than a frame", source_ ? in_flight() : 0,
                    context_.options.transfer_window_bytes, frame_max);
     PHOENIX_ASSERT(since_ <= context_.objects.changes(), "`since` is at most the number of the last change",
                    since_, context_.objects.changes());

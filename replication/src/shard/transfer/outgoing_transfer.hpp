@@ -8,9 +8,12 @@
 // A transfer starts only when the peer requests it, since the peer may get one from another node.
 //
 // Objects are normally read and joined frame by frame, which could show a part of a *block*: changes that are kept
-// together (object_store::keep_together). So if the peer lacks a block, the transfer is *atomic*: all objects are read
-// in one turn, and joined in one turn. That is impossible if they are too large, or if the block comes after the first
-// frame. A transfer that only replaces a backlog (backlog_watch.hpp) is then withdrawn, and the batches are sent.
+// together (block_record.hpp). So the peer is told of the blocks that it lacks, and may hold the objects back. The
+// transfer should then be *atomic*: it brings all objects as they were at one moment, with the vector of that moment.
+// - If the objects fit into the window, they are all read in one turn.
+// - Otherwise, a transfer that only replaces a backlog (backlog_watch.hpp) is withdrawn, and the batches are sent.
+// - Any other transfer goes frame by frame. If blocks were made meanwhile, it ends with a *cut*: the objects that have
+//   changed since its start, read in one turn. If even these are too large, the peer waits for the batches.
 //
 // If the peer may lack this node's watermark (shard/delta/watermarks.hpp), the transfer is *complete*: it includes the
 // objects that have not changed, since the peer treats all others as removed. Not thread-safe.
@@ -28,8 +31,10 @@
 #include "shard/transfer/transfer_source.hpp"
 #include "shard/transfer/transfer_vectors.hpp"
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <limits>
 #include <map>
 #include <optional>
@@ -95,7 +100,8 @@ public:
     /// True if this node may have a block that the peer lacks.
     [[nodiscard]] bool has_blocks() const noexcept;
 
-    [[nodiscard]] std::size_t atomic_bytes_max() const noexcept;
+    /// The size up to which all objects of a transfer are read in one turn.
+    [[nodiscard]] std::size_t at_once_bytes_max() const noexcept;
 
     /// Withdraws the transfer, and returns true, if the peer lacks a block and can get batches instead.
     /// Precondition: has_room().
@@ -115,7 +121,26 @@ private:
         withdrawn,
     };
 
-    void send_begin();
+    /// Queues the vectors. `is_atomic` is true if they cover all changes in the objects.
+    void queue_begin(bool is_atomic);
+    /// Returns the entries of block_record::last() that the peer lacks and has not been told, which it now is.
+    [[nodiscard]] std::vector<codec::vector_entry> take_new_blocks();
+    void queue_new_blocks();
+    /// Queues the next frames, within the window and the time for background work.
+    void read_some(const codec::limits& filled);
+    /// True if the peer needs a cut, and could use the vector that comes with it.
+    [[nodiscard]] bool wants_cut() const;
+    /// Queues the rest of the transfer. If that is too much for one turn, queues a part, and makes no cut.
+    void read_cut(const codec::limits& filled);
+    void queue(codec::frame next);
+    /// Sends queued frames while the window has room.
+    void send_queued();
+
+    /// The size of the frames with objects that were sent, and not acknowledged. A faulty peer may acknowledge others.
+    [[nodiscard]] std::size_t in_flight() const noexcept {
+        return source_->in_flight() - std::min(source_->in_flight(), queued_bytes_);
+    }
+
     /// Sends the whole transfer. Returns false, and sends nothing, if that is too much for one turn.
     [[nodiscard]] bool send_atomic(const codec::limits& filled);
     /// Sets `source_`.
@@ -138,7 +163,11 @@ private:
     bool is_complete_ = false;
     /// The transfer contains the objects that changed after this change number of the store.
     std::uint64_t since_ = 0;
+    /// `brings_.blocks` has the entries that the peer was told.
     transfer_vectors brings_;
+    /// The frames that wait for room in the window, and the size of those with objects. Only a cut makes frames wait.
+    std::deque<codec::frame> queued_;
+    std::size_t queued_bytes_ = 0;
     /// The time at which the transfer began, and the number of objects in the store at that time.
     net::monotonic_time began_{};
     std::uint64_t objects_expected_ = 0;

@@ -19,7 +19,18 @@ transfer_mark transfer_source::reached() const {
     return acked_index_ >= before_.index ? transfer_mark{acked_index_, until_, left_out_, omitted_} : before_;
 }
 
+void transfer_source::repeat_changed(const object_store& objects) {
+    repeated_until_ = objects.changes();
+    first_end_ = std::exchange(index_, 0);
+    indices_ = objects.indices();
+    sliced_.reset();
+}
+
 bool transfer_source::find_next(const object_store& objects) {
+    if (is_repeating()) {
+        index_ = std::min(indices_, objects.table().find_changed(index_, until_));
+        return index_ < indices_;
+    }
     if (index_ < before_.index) {
         index_ =
             std::min(before_.index, objects.table().find_changed(index_, std::max(since_, before_.until)));
@@ -100,7 +111,8 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
 
 codec::frame transfer_source::finish(const codec::limits& limits) {
     is_over_ = true;
-    codec::transfer_end end{id_, messages_, objects_, until_, {left_out_.begin(), left_out_.end()}};
+    codec::transfer_end end{
+        id_, messages_, objects_, repeated_until_.value_or(until_), {left_out_.begin(), left_out_.end()}};
     end.is_withdrawn = is_withdrawn();
     if (!end.is_withdrawn) {
         end.omitted.assign(omitted_.begin(), omitted_.end());
@@ -192,18 +204,20 @@ codec::frame transfer_source::next_part(const codec::limits& limits) {
 
 codec::frame transfer_source::count(codec::frame made) {
     ++messages_;
-    unacked_.push_back({made.bytes().size(), large_key_ ? large_index_ : index_});
+    unacked_.push_back({made.bytes().size(), is_repeating() ? first_end_
+                                             : large_key_   ? large_index_
+                                                            : index_});
     in_flight_ += made.bytes().size();
     bytes_ += made.bytes().size();
     check();
     return made;
 }
 
-bool transfer_source::acked(std::uint64_t messages) {
+bool transfer_source::acked(std::uint64_t messages, bool is_held) {
     const std::uint64_t before = acked_;
     while (acked_ < messages && !unacked_.empty()) {
         in_flight_ -= unacked_.front().bytes;
-        acked_index_ = unacked_.front().index;
+        acked_index_ = is_held ? acked_index_ : unacked_.front().index;
         unacked_.pop_front();
         ++acked_;
     }
@@ -216,8 +230,8 @@ void transfer_source::check() const noexcept {
                    unacked_.size(), messages_);
     PHOENIX_ASSERT(!unacked_.empty() || in_flight_ == 0, "no bytes are in flight without a frame",
                    in_flight_);
-    PHOENIX_ASSERT(acked_index_ <= index_, "a peer acknowledges only objects that were sent", acked_index_,
-                   index_);
+    PHOENIX_ASSERT(acked_index_ <= std::max(index_, first_end_),
+                   "a peer acknowledges only objects that were sent", acked_index_, index_, first_end_);
 }
 
 } // namespace phoenix::replication

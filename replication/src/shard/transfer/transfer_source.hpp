@@ -77,6 +77,15 @@ public:
                                     const corruption_check& corruption = {},
                                     net::background_slice* time = nullptr);
 
+    /// False if the next frame is the final one.
+    [[nodiscard]] bool has_objects(const object_store& objects) { return large_key_ || find_next(objects); }
+
+    /// Begins the *second pass*, over the objects that have changed since the transfer began.
+    /// Preconditions: has_objects() is false, and so is is_repeating().
+    void repeat_changed(const object_store& objects);
+
+    [[nodiscard]] bool is_repeating() const noexcept { return repeated_until_.has_value(); }
+
     /// True if the next frame begins a further slice, which is enough work for a turn of its own.
     [[nodiscard]] bool is_between_slices() const noexcept { return sliced_ && !large_key_; }
 
@@ -86,8 +95,9 @@ public:
     [[nodiscard]] bool is_over() const noexcept { return is_over_; }
 
     /// Records that the peer has processed the first `messages` frames of this transfer.
-    /// Returns true if any of them was not acknowledged before.
-    bool acked(std::uint64_t messages);
+    /// Returns true if any of them was not acknowledged before. Frames that the peer holds back add nothing to
+    /// reached().
+    bool acked(std::uint64_t messages, bool is_held = false);
 
 private:
     /// An object of the next frame, and the position of its encoded state.
@@ -133,6 +143,10 @@ private:
     std::uint64_t until_;
     std::size_t indices_;
     std::size_t index_ = 0;
+    /// The store's last change number at the start of the second pass.
+    std::optional<std::uint64_t> repeated_until_;
+    /// The value of `index_` at the end of the first pass. The second pass adds nothing to reached().
+    std::size_t first_end_ = 0;
     std::uint64_t messages_ = 0;
     /// Counts each slice, as codec::transfer_end does.
     std::uint64_t objects_ = 0;

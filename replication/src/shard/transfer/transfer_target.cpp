@@ -14,10 +14,10 @@
 namespace phoenix::replication {
 
 void transfer_target::begin(const codec::transfer_begin& message) {
-    if (has_begun_) {
+    if (has_begun_ && (is_atomic_ || !(message.has_more || message.is_atomic))) {
         throw_error(errc::protocol_violation, "receiving a transfer: expected one transfer_begin, found two");
     }
-    has_begun_ = !message.has_more;
+    has_begun_ = has_begun_ || !message.has_more;
     is_atomic_ = message.is_atomic;
     objects_expected_ = message.objects;
     vectors_.merge(message);
@@ -132,18 +132,20 @@ void transfer_target::drop_slices(object_store& objects) noexcept {
 }
 
 std::uint64_t transfer_target::hold(codec::frame frame, std::size_t bytes_max) {
-    if (bytes > bytes_max) {
+    if (held_bytes_ + frame.bytes().size() > bytes_max) {
         throw_error(errc::limit_exceeded,
                     fmt::format("receiving an atomic transfer: expected at most {} bytes "
                                 "(frames.object_bytes_max), found more",
                                 bytes_max));
     }
     held_.push_back(std::move(frame));
-    return held_.size();
+    held_bytes_ += held_.back().bytes().size();
+    return messages_ + held_.size();
 }
 
 void transfer_target::take_held(object_store& objects, const codec::limits& limits,
                                 std::vector<std::size_t>& changed) {
+    held_bytes_ = 0;
     for (const codec::frame& each : std::exchange(held_, {})) {
         if (each.kind() == codec::frame_kind::transfer_objects) {
             take(codec::transfer_objects_view::read(each.payload(), limits), objects, changed);

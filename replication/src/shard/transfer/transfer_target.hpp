@@ -1,7 +1,7 @@
 // Joins the objects of one state transfer. Each object is joined as soon as it is complete, and is kept even if the
 // transfer is interrupted. This node adopts the sender's version vector only after the last object.
 // The slices of a large collection are joined together after the last one, and are dropped if that never comes.
-// The frames of an atomic transfer are instead held until its end. Not thread-safe.
+// Frames can also be held, and joined later in one step. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/detail/batch.hpp>
@@ -35,8 +35,12 @@ public:
 
     [[nodiscard]] link_id from() const noexcept { return from_; }
 
-    /// Takes one page of the vectors.
+    /// Takes one page of the vectors, at the start or with a cut (outgoing_transfer.hpp).
     void begin(const codec::transfer_begin& message);
+
+    [[nodiscard]] bool has_begun() const noexcept { return has_begun_; }
+
+    void add_blocks(const batch_vector& batches) { vectors_.blocks.merge(batches); }
 
     /// Joins all objects under the watermarks that `marks` selects. It must outlive this object.
     void apply(watermarks& marks) noexcept { marks_ = &marks; }
@@ -53,9 +57,11 @@ public:
 
     [[nodiscard]] bool is_atomic() const noexcept { return is_atomic_; }
 
-    /// Keeps a frame of an atomic transfer, and returns the number of frames so far. Throws errc::limit_exceeded if
-    /// `bytes` exceeds `bytes_max`.
+    /// Keeps a frame, and returns the number of frames so far. Throws errc::limit_exceeded if held_bytes() would exceed
+    /// `bytes_max`.
     std::uint64_t hold(codec::frame frame, std::size_t bytes_max);
+
+    [[nodiscard]] std::size_t held_bytes() const noexcept { return held_bytes_; }
 
     /// Passes the held frames to take().
     void take_held(object_store& objects, const codec::limits& limits, std::vector<std::size_t>& changed);
@@ -63,7 +69,7 @@ public:
     /// Returns has() if the transfer is complete. Throws errc::protocol_violation if frames or objects are missing.
     [[nodiscard]] const batch_vector& finish(const codec::transfer_end& message) const;
 
-    /// The batches that the sender had at the start of the transfer and that this node may lack.
+    /// The batches that the sender had at the start of the transfer, or at its cut, and that this node may lack.
     [[nodiscard]] const batch_vector& has() const noexcept { return vectors_.has; }
 
     [[nodiscard]] const transfer_vectors& vectors() const noexcept { return vectors_; }
@@ -101,6 +107,7 @@ private:
     bool has_begun_ = false;
     bool is_atomic_ = false;
     std::vector<codec::frame> held_;
+    std::size_t held_bytes_ = 0;
     transfer_vectors vectors_;
     watermarks* marks_ = nullptr;
     crdt::timestamp latest_;

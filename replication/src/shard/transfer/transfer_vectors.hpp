@@ -17,12 +17,15 @@ struct transfer_vectors {
     /// The dots that all joined batches have created.
     crdt::dot_vector dots = {};
     watermark mark = {};
+    /// See block_record::last(). These entries rise while the objects are read.
+    batch_vector blocks = {};
 
     void write_to(codec::transfer_begin& message) const {
         message.has = to_wire(has);
         message.dots = dots_to_wire(dots);
         message.mark_batches = to_wire(mark.batches);
         message.mark_dots = dots_to_wire(mark.dots);
+        message.blocks = to_wire(blocks);
     }
 
     void merge(const codec::transfer_begin& page) {
@@ -30,6 +33,7 @@ struct transfer_vectors {
         dots.merge(dots_from_wire(page.dots));
         mark.batches.merge(from_wire(page.mark_batches));
         mark.dots.merge(dots_from_wire(page.mark_dots));
+        blocks.merge(from_wire(page.blocks));
     }
 };
 

@@ -250,8 +250,10 @@ BOOST_AUTO_TEST_CASE(a_group_larger_than_the_limit_is_sent_as_separate_batches) 
     bench.let_through(0, 1, frames / 2);
     const int seen = shown(bench, 1, "tea");
     BOOST_TEST((seen > 0 && seen < many));
+    BOOST_TEST(bench.machine(1).blocks().is_torn());
     bench.hold(0, 1, false);
     bench.settle();
+    BOOST_TEST(!bench.machine(1).blocks().is_torn());
     BOOST_TEST(shown(bench, 1, "tea") == many);
 }
 

@@ -88,8 +88,9 @@ public:
     void clear() noexcept;
 
     /// Returns a batch frame and clears the writer. Throws errc::malformed_message for an invalid head. The caller
-    /// must leave room for `restored` (batch_view::restored).
-    [[nodiscard]] frame finish(const batch_head& head, std::span<const vector_entry> restored = {});
+    /// must leave room for `restored` and `blocks` (see batch_view).
+    [[nodiscard]] frame finish(const batch_head& head, std::span<const vector_entry> restored = {},
+                               std::span<const vector_entry> blocks = {});
 
     /// Returns a `transfer_objects` frame and clears the writer.
     [[nodiscard]] frame finish(std::uint64_t transfer, std::uint64_t sequence);
@@ -211,11 +212,15 @@ public:
     /// The dots of a backup that the origin's earlier batches have restored. Usually empty.
     [[nodiscard]] std::span<const vector_entry> restored() const noexcept { return restored_; }
 
+    /// The batches with blocks of which the origin's next batches bring only a part. Usually empty.
+    [[nodiscard]] std::span<const vector_entry> blocks() const noexcept { return blocks_; }
+
 private:
     batch_view() = default;
 
     batch_head head_;
     std::span<const vector_entry> restored_;
+    std::span<const vector_entry> blocks_;
     entries_view entries_;
 };
 

@@ -109,8 +109,8 @@ struct delta_tuning {
     /// gets a smaller window, which follows its rate and its round trip.
     std::size_t window_bytes = 4UL * 1024 * 1024;
 
-    /// A state transfer pauses while this many of its bytes are in flight. Also the maximum size of an atomic transfer,
-    /// which keeps the changes of node::batch() together, and takes one turn at each end.
+    /// A state transfer pauses while this many of its bytes are in flight. A transfer with changes of node::batch() is
+    /// read in one turn if it has at most this size.
     std::size_t transfer_window_bytes = 1024UL * 1024;
 
     /// Bytes of a large delta that are encoded per link in one tick, rounded up to whole frames. A delta counts as large
@@ -133,9 +133,9 @@ struct delta_tuning {
     /// end of the turn. The objects are then encoded while they are still in the CPU cache.
     std::size_t batch_objects_max = 256;
 
-    /// Maximum total size of an atomic batch, which other nodes apply in one step (object_store::keep_together).
-    /// `frames.object_bytes_max` is a further limit. If the total exceeds either limit, the
-    /// changes are applied batch by batch, so that a single step does not block a node for long.
+    /// Maximum size of a node::batch(), or of a state transfer with such changes, that a node applies in one step.
+    /// `frames.object_bytes_max` is a further limit. Larger ones are applied as they come, so that a single step does
+    /// not block the node for long, and the node is not ready meanwhile.
     std::size_t atomic_batch_bytes_max = 16UL * 1024 * 1024;
 
     /// A node takes the batches of each origin from one peer. It chooses another one if that peer falls silent or stays
