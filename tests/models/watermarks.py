@@ -100,7 +100,6 @@ A passing run is not a proof.
 
 Limits of the rules:
 - A node that takes data from an old disk or a replaced process before it hears of a closing is refused along with it.
-- A write to an object that has expired by the writer's clock removes the old data, even if a renewal is on its way.
 - A renewal can be confirmed after the others have expired the object, if they had missed an earlier renewal.
 - If an object is removed, a concurrent write that saw no deadline has none afterwards, or the spare of another write.
 - An element whose removal is still on its way can be without a deadline, if a later removal of the object overtakes it.
@@ -108,6 +107,7 @@ Limits of the rules:
 Simplifications: a disk is written in one step, no clock goes back, and the register's timestamps follow real time.
 Expiry knows the present holders. Early expiry is judged only until they change (see holders.py). Nested maps,
 sequences, remove-wins types, unknown types and the retirement of vector entries (see retirement.py) are left out.
+A write to an expired object removes the old data at once; restarts.py has the rules by which it spares renewed data.
 """
 import collections
 import copy
