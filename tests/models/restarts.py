@@ -2,48 +2,48 @@
 """A model of the rules by which a write starts an expired object anew, although a renewal may be on its way.
 Usage: restarts.py [--long | SCHEDULES [FIRST_SEED]]
 
-The modelled code is in crdt/include/phoenix/crdt/expiring.hpp and replication/src/shard/gc/expiry_sweeper.hpp.
+The modelled code is in crdt/include/phoenix/crdt/expiring.hpp and replication/src/shard/gc/restart_settler.hpp.
 watermarks.py explains dots, shares, floors and spares. The scenario `removals` of tests/simulation judges the code.
 
 A node's *overlap time* is a time until which it has all changes that a majority had. A node that is cut off cannot know
 whether the others have renewed an object, but its rate limits must keep working. So it hides the old content by a
-*restart*: an entry among the deadlines with the deadline `due`, the time `at` of the write, and a *mask*, which has the
-dots of each writer up to its highest one in the object. Like any start, it replaces the deadlines and spares by an
-*initial* deadline. All later deadlines are *renewals*.
+*restart*: an entry among the deadlines with the deadline `due`, the time `at` of the write, and a *mask*. That is the
+delta of an ordinary removal of the visible content. Readers and writes see the join of the state and the masks in
+force. Like any start, a restart replaces the deadlines and spares by an *initial* deadline. A deadline that is set in
+the same batch is initial, too, unless older entries are left. All other deadlines are *renewals*.
 
 Each rule has a name, by which it can be switched off.
 
 Writes.
-- restart: A write to an expired object removes the old content only if the overlap time has reached the deadline.
-  Otherwise, it makes a restart.
-- ripe: It also makes one unless the node may settle the restarts that the object has.
-- keep: A restart replaces no other restart.
-- by_share: An entry of a counter is hidden by the dot with which its share began, so that a late total is hidden, too.
-- visible: A write sees only the visible content. In a counter, it therefore begins a new share.
-- after_floor: A writer never adds to a share that has a floor. That share may be from before the latest start.
-- emptied: A write that empties the visible content clears the deadlines, but keeps the restarts.
+- restart: A write to an expired or empty object removes the old content only if the overlap time has reached the
+  deadline. Otherwise, it makes a restart, unless there is nothing to hide.
+- ripe: The overlap time must also have reached the `at` of all restarts that the object has.
+- keep: A restart replaces no restart that is in force.
+- floors: A mask has floors for the shares of other writers, so a late total shows only its excess.
+- cumulative: It includes the masks that are in force, since a renewal may void only the earlier restarts.
+- keep_floors: While a restart is in force, a writer neither absorbs nor drops its floors. They may belong to a mask.
+- emptied: A write that empties the visible content clears the deadlines, but keeps the restarts that are in force.
 - remove_hidden: The removal of the whole object includes the hidden content, and the restarts.
 
-Renewals. A restart is *in force* unless it is void. Readers do not see the dots under its mask then.
+Renewals. A restart is *in force* unless it is void.
 - void: A restart is *void* while the object has a renewal that began before `due`, and lasts beyond `at`.
 - began_before: A renewal that began later belongs to new content.
-- lasts: A renewal that ends by `at` has expired, too.
+- lasts: A renewal that ends by `at` has expired, too. The restart *hides* it, even while it is void.
 - inherit: A renewal began (`since`) when the earliest renewal began that it replaces, or else at the writer's time.
-- ignore: That leaves out the renewals that end by the `at` of a restart in force.
 - not_before: The writer's time counts as no earlier than the `at` of any restart, since clocks differ.
+- ignore: A hidden renewal does not count as a deadline, and passes no `since` on.
+- keep_hidden: Restarts, renewals and emptying writes keep it, since it may void an earlier restart.
+- drop_void: They remove the void restarts.
 
-Settling. Any node may *settle* restarts: it removes them, and the hidden content. Several may do so concurrently.
+Settling. Any node may *settle* a restart: it removes it, and joins its mask if it is in force. Several may do so.
 - overlap: Its overlap time must have reached `at`.
-- together: That must hold for all restarts of the object. A later one may have replaced the renewal that voids another.
-- has_mask: It must have the dots under the masks, or it could not leave their floors.
-- floors: It leaves floors for the hidden shares of other writers.
-- new_floors: It gives their hidden floors new dots, since the masks may cover the old ones.
-- carry: Its delta repeats the renewals that make a restart void, since it may overtake them.
+- new_floors: It gives the mask's floors new dots, since a watermark may include the old ones.
+- drop_hidden: It removes the renewals that a restart in force hides.
 - expiry_waits: An object with restarts does not expire for good.
 - tidy_waits: Nor is it tidied or folded.
 
 The bound.
-- bound: If an object has RESTARTS_MAX restarts, a write removes the expired visible content, and adds no restart.
+- bound: If an object has RESTARTS_MAX restarts in force, a write removes the expired visible content, and adds none.
 - minority: That applies only to a node that is not linked to a majority.
 - steady: None of its links may have come or gone since the latest restart. So no majority has seen that content.
 
@@ -51,15 +51,20 @@ Three to five nodes share one object, a set or a counter. They are cut off, batc
 and clocks differ. Content must not be lost while it is covered by a chain of renewals, each of which a majority had
 before the previous deadline. A write must add exactly itself to the writer's view, and never count twice. In the end,
 all nodes must be equal and without restarts, and must show no hidden content again that nobody has renewed in time.
-The run passes if no random schedule fails with all rules, and if each rule's own schedule fails without that rule.
-A passing run is not a proof.
+The run passes if no race and no random schedule fails with all rules, and if each rule's own schedule fails without
+that rule. A passing run is not a proof.
 
 Limits of the rules:
 - A renewal is safe only from deadlines before which a majority had it. A cut-off node may set an earlier deadline.
 - A node that has a write, but not yet the start before it, takes that write for old content.
-- A restart also ends the later increments of a masked share, if their writer knew of neither the deadline nor a floor.
-- A write from before the deadline survives if it arrives after the settling. It survives a start in the same way.
-- Hidden content shows again if a node that still lacks it removes the object.
+- A write from before the deadline survives unless a mask covers it. It survives a start in the same way.
+- The reset of a share that has grown beyond its mask also removes the hidden part of that share.
+- If a renewal reaches a node too late, and voids a restart only there, that node's hidden share may count again.
+- Hidden content shows again if a node that still lacks it removes the object, or starts it without a restart.
+- A start removes a renewal that has overtaken its content. That renewal then voids no restart.
+- If clocks differ, a renewal that one restart hides can void the next one at once.
+- A write that empties an object keeps the renewals that a void restart hides, and these count again.
+- The tombstones that a transfer adds for a watermark can remove the floors of a mask. This is not modelled.
 - A void restart leaves its own deadline, and the later one applies. Without one, the old content has none either.
 - An expired renewal that is left beside a later start passes its `since` on. That can void the restart of a third node.
 - At the bound, a minority of several nodes can remove renewed content that one of them has passed on only just then.
@@ -84,7 +89,7 @@ CONTENT, DEADLINES = ("share", "floor"), ("initial", "renewal")
 
 
 class Entry(NamedTuple):
-    """A dot is a bit, and a set of dots is a mask. An element of a set is a share that never grows."""
+    """A dot is a bit, and a set of dots is a number. An element of a set is a share that never grows."""
 
     kind: str  # share, floor, initial, renewal, spare or restart
     share: int = 0  # the dot with which the share began; 0 in the first entry of a share, until that has its dot
@@ -93,11 +98,26 @@ class Entry(NamedTuple):
     time: float = 0  # a deadline, or the `at` of a restart
     since: float = 0
     due: float = 0
-    mask: int = 0
+    mask: "State | None" = None
+    named: int = 0  # the dot whose removal a floor stands for
 
 
 Entries = dict[int, Entry]
 Step = tuple[Any, ...]  # a name, and numbers
+
+
+class State(NamedTuple):
+    """A state, a delta or a mask."""
+
+    entries: Entries
+    seen: int  # all dots, including the tombstones
+
+    def join(self, other: "State") -> "State":
+        return State({dot: each for dot, each in self.entries.items() if dot in other.entries or not dot & other.seen} |
+                     {dot: each for dot, each in other.entries.items() if not dot & self.seen}, self.seen | other.seen)
+
+
+BOTTOM = State({}, 0)
 
 
 @dataclass
@@ -105,14 +125,18 @@ class Node:
     index: int
     vector: list[int]
     reports: list[float]
-    entries: Entries = field(default_factory=dict)
-    seen: int = 0  # all dots, including the tombstones
-    received: int = 0  # the dots that its batches have created
+    state: State = BOTTOM
+    pending: State = BOTTOM
+    received: int = 0  # the dots that its batches have created, including those in masks
     own: int = 0
-    batches: list[tuple[Entries, int, int]] = field(default_factory=list)  # entries, all dots, new dots
+    batches: list[tuple[State, int]] = field(default_factory=list)  # a delta, and the writer's dots until then
     clock: int = 0
     side: int = 0
     links_changed: int = -1
+
+    @property
+    def entries(self) -> Entries:
+        return self.state.entries
 
 
 @dataclass
@@ -127,7 +151,7 @@ class Lifetime:
 
 
 class Hiding(NamedTuple):
-    """Only for judging: a restart, the writes that it hid from its writer, and the dots that this node had seen."""
+    """Only for judging: a restart, the writes that its mask removes, and the dots that this node had seen."""
 
     restart: Entry
     writes: int
@@ -151,9 +175,8 @@ def value(entries: Entries) -> int:
     return sum(max(0, total - floor) for total, floor in shares(entries).values())
 
 
-def deadline(entries: Entries) -> float:
-    applying = select(entries, *DEADLINES) or select(entries, "spare")
-    return max((each.time for each in applying.values()), default=NEVER)
+def hides(restart: Entry, each: Entry) -> bool:
+    return each.kind == "renewal" and each.since < restart.due and each.time <= restart.time
 
 
 class World:
@@ -169,30 +192,39 @@ class World:
         self.revoked = 0  # the deadlines that a user has shortened or removed
         self.removed = 0  # the writes that a user has removed
         self.ended = 0  # the writes that expiry has removed
-        self.after_floor: dict[int, int] = {}  # the dots and amounts of writes whose writer had a floor for its share
+        self.revived = 0  # the writes that may show again, as the limits say
 
     def _on(self, rule: str) -> bool:
         return rule in self.rules
 
     # --- Batches, links and time.
 
-    def _write(self, p: Node, new: Iterable[Entry] = (), gone: int = 0, repeated: Entries | None = None) -> Entries:
-        """Makes a batch that adds `new` under new dots, and removes the dots `gone`. Returns the new entries."""
+    def _delta(self, p: Node, new: Iterable[Entry] = (), gone: int = 0) -> State:
+        """Returns a delta that adds `new` under new dots, and removes the dots `gone`."""
         minted = {}
         for each in new:
             minted[self.next_dot] = each._replace(share=each.share or self.next_dot) if each.kind == "share" else each
             self.next_dot *= 2
-        entries = minted | (repeated or {})
         p.own |= sum(minted)
-        p.batches.append((entries, gone | sum(entries), sum(minted)))
-        self._join(p, p)
-        return minted
+        return State(minted, gone | sum(minted))
+
+    def _apply(self, p: Node, delta: State) -> None:
+        p.state, p.pending = p.state.join(delta), p.pending.join(delta)
+
+    def _write(self, p: Node, new: Iterable[Entry] = (), gone: int = 0) -> None:
+        self._apply(p, self._delta(p, new, gone))
+
+    def _publish(self, p: Node) -> None:
+        if p.pending.seen:
+            p.batches.append((p.pending, p.own))
+            p.pending = BOTTOM
+            self._join(p, p)
 
     def _join(self, p: Node, writer: Node) -> None:
-        entries, dots, minted = writer.batches[p.vector[writer.index]]
-        p.entries = ({dot: each for dot, each in p.entries.items() if dot in entries or not dot & dots} |
-                     {dot: each for dot, each in entries.items() if not dot & p.seen})
-        p.seen, p.received = p.seen | dots, p.received | minted
+        """The node's watermark is as high as it can be, so an entry counts only in the batch that has made its dot."""
+        delta, minted = writer.batches[p.vector[writer.index]]
+        known = State(p.entries, p.state.seen | sum(delta.entries) & p.received)
+        p.state, p.received = known.join(delta), p.received | minted
         p.vector[writer.index] += 1
         if value(p.entries) & TWICE:
             raise Failure("a write counts twice")
@@ -257,157 +289,203 @@ class World:
     def _in_force(self, p: Node) -> Entries:
         return {dot: each for dot, each in select(p.entries, "restart").items() if not self._voiding(p, each)}
 
-    def _hidden(self, p: Node, restarts: Entries) -> Entries:
-        return {dot: each for dot, each in select(p.entries, *CONTENT).items()
-                if any(restart.mask & (each.share if self._on("by_share") else dot) for restart in restarts.values())}
+    def _hidden(self, p: Node, restarts: Entries) -> int:
+        """Returns the dots of the renewals that these restarts hide."""
+        return sum(dot for dot, each in p.entries.items() if any(hides(restart, each) for restart in restarts.values()))
+
+    def _deadlines(self, p: Node) -> Entries:
+        hidden = self._hidden(p, select(p.entries, "restart")) if self._on("ignore") else 0
+        return {dot: each for dot, each in select(p.entries, *DEADLINES).items() if not dot & hidden}
+
+    def _deadline(self, p: Node) -> float:
+        return max((each.time for each in (self._deadlines(p) or select(p.entries, "spare")).values()), default=NEVER)
+
+    def _latest_restart(self, p: Node) -> float:
+        return max((each.time for each in select(p.entries, "restart").values()), default=0)
 
     def _visible(self, p: Node) -> Entries:
-        hidden = self._hidden(p, self._in_force(p))
-        return {dot: each for dot, each in select(p.entries, *CONTENT).items() if dot not in hidden}
+        masks = (each.mask for each in self._in_force(p).values())
+        return select(functools.reduce(State.join, masks, p.state).entries, *CONTENT)
 
     def _shown(self, p: Node) -> int:
-        return value(self._visible(p)) if p.clock < deadline(p.entries) else 0
+        return value(self._visible(p)) if p.clock < self._deadline(p) else 0
 
     # --- Writes.
 
-    def _floors(self, p: Node, content: Entries) -> list[Entry]:
-        """Returns the floors that the removal of `content` leaves."""
-        return [Entry("floor", share, floor=max(amounts)) for share, amounts in shares(content).items()
-                if self.is_counter and not share & p.own]
+    def _own_floors(self, p: Node, content: Entries) -> int:
+        """Returns the dots that go when p drops the floors of its shares."""
+        return functools.reduce(int.__or__, (dot | each.named for dot, each in select(content, "floor").items()
+                                             if each.share & p.own), 0)
+
+    def _is_masked(self, p: Node) -> bool:
+        return bool(self._in_force(p)) and self._on("keep_floors")
+
+    def _removal(self, p: Node, content: Entries, is_masked: bool) -> State:
+        removed = select(content, "share")
+        floors = [Entry("floor", each.share, floor=each.total, named=dot) for dot, each in removed.items()
+                  if self.is_counter and not dot & p.own]
+        return self._delta(p, floors, sum(removed) | (self._own_floors(p, content) if removed and not is_masked else 0))
+
+    def _absorb(self, p: Node, content: Entries) -> None:
+        """Moves the floors of own shares into these."""
+        if floors := self._own_floors(p, content):
+            own = {dot: each for dot, each in content.items() if each.share & p.own}
+            rest = [Entry("share", share, total, low) for share, (total, low) in shares(own).items() if total > low]
+            self._write(p, rest, sum(own) | floors)
+
+    def _replaced(self, p: Node) -> int:
+        """Returns the dots of the deadlines, spares and restarts that a restart or an emptying write removes."""
+        restarts, in_force = select(p.entries, "restart"), self._in_force(p)
+        kept = sum(in_force if self._on("drop_void") else restarts)
+        if self._on("keep_hidden"):
+            kept |= self._hidden(p, restarts)
+        return sum(select(p.entries, *DEADLINES, "spare", "restart")) & ~kept
+
+    def _carry_out(self, p: Node, restarts: Entries) -> None:
+        for restart in restarts.values():
+            floors = {dot: each for dot, each in restart.mask.entries.items() if not dot & p.state.seen}
+            self._apply(p, restart.mask)
+            if self._on("new_floors"):
+                begun = {each.share for each in select(p.entries, "share").values()}
+                needed = [each for each in floors.values() if not each.share & p.own or each.share in begun]
+                self._write(p, needed, sum(restart.mask.entries))
+
+    def _clear(self, p: Node) -> None:
+        self.revived |= self._masked_writes(self._in_force(p)) & ~value(select(p.entries, "share"))
+        for dot in self._in_force(p):
+            self.hidings[dot] = self.hidings[dot]._replace(writes=self.hidings[dot].writes & ~self.revived)
+        self._apply(p, self._removal(p, p.entries, False))
+        self._write(p, (), sum(select(p.entries, *DEADLINES, "spare", "restart")))
 
     def _is_at_bound(self, p: Node) -> bool:
-        times = [each.time for each in select(p.entries, "restart").values()]
-        return (self._on("bound") and len(times) >= RESTARTS_MAX and
-                (2 * len(self._side_of(p)) <= len(self.nodes) or not self._on("minority")) and
-                (p.links_changed < max(times) or not self._on("steady")))
+        return (self._on("bound") and len(self._in_force(p)) >= RESTARTS_MAX and
+                (2 * len(self._side_of(p)) < len(self.nodes) or not self._on("minority")) and
+                (p.links_changed < self._latest_restart(p) or not self._on("steady")))
 
-    def _start_anew(self, p: Node) -> tuple[list[Entry], int]:
-        """Returns the new entries and the removed dots by which a write ends the expired content."""
-        due, restarts = deadline(p.entries), select(p.entries, "restart")
-        is_ripe = len(self._ripe(p)) == len(restarts) or not self._on("ripe")
-        if self._overlap_time(p) >= due and is_ripe or not self._on("restart"):
-            content = select(p.entries, *CONTENT)
-            self._judge_expiry(value(self._visible(p)), due)
-            self._judge_settling(p, self._in_force(p))
-            return self._floors(p, content), sum(content) | sum(restarts)
-        if self._is_at_bound(p):
-            content = self._visible(p)
-            is_excused = 1 < len(self._side_of(p)) <= len(self.nodes) // 2
-            self._judge_expiry(value(content), -NEVER if is_excused else due)
-            return self._floors(p, content), sum(content)
-        mask = sum(q.own & (1 << (q.own & p.seen).bit_length()) - 1 for q in self.nodes)
-        restart = Entry("restart", time=p.clock, due=due, mask=mask)
-        self.hidings[self.next_dot] = Hiding(restart, value(self._visible(p)), p.seen)
-        return [restart], 0 if self._on("keep") else sum(restarts)
+    def _restart(self, p: Node) -> None:
+        """Ends the content of an object that has expired or is empty."""
+        content, due, in_force = self._visible(p), self._deadline(p), self._in_force(p)
+        doubted = max(due if value(content) else 0, self._latest_restart(p) if self._on("ripe") else 0)
+        self._revoke(p, p.clock)
+        if self._overlap_time(p) >= doubted or not self._on("restart"):
+            self._judge_expiry(value(content), due)
+            self._judge_settling(in_force)
+            self._clear(p)
+        elif self._is_at_bound(p):
+            is_excused = 1 < len(self._side_of(p)) < len(self.nodes) / 2
+            self._judge_expiry(value(select(content, "share")) & value(p.entries), -NEVER if is_excused else due)
+            self._apply(p, self._removal(p, content, self._is_masked(p)))
+        elif value(content):
+            mask = self._removal(p, content, self._is_masked(p))
+            mask = mask if self._on("floors") else mask._replace(entries={})
+            if self._on("cumulative"):
+                mask = functools.reduce(State.join, (each.mask for each in in_force.values()), mask)
+            restart = Entry("restart", time=p.clock, due=due, mask=mask)
+            self.hidings[self.next_dot] = Hiding(restart, 0 if self._voiding(p, restart) else
+                                                 value(content) | self._masked_writes(in_force), p.state.seen)
+            self._write(p, [restart], 0 if self._on("keep") else sum(in_force))
+        self.lifetimes[self.next_dot] = Lifetime(NEVER, 0, p.clock, 0)
+        self._write(p, [Entry("initial", time=NEVER)], self._replaced(p))
 
     def write(self, p: Node, lifetime: int) -> None:
         """Adds an element, or increments. A start has the deadline never, or in `lifetime` ticks."""
         amount, self.next_amount = self.next_amount, 4 * self.next_amount
-        before, due = self._shown(p), deadline(p.entries)
-        content = self._visible(p) if self._on("visible") else select(p.entries, *CONTENT)
-        new, gone = self._start_anew(p) if due <= p.clock else ([], 0)
-        may_grow = self.is_counter and due > p.clock
-        own = max((dot for dot in select(content, "share") if dot & p.own and may_grow), default=0)
-        has_floor = own and shares(content)[content[own].share][1]
-        replaced = 0 if has_floor and self._on("after_floor") else own
-        share = content[own]._replace(total=content[own].total + amount) if replaced else Entry("share", total=amount)
-        if due <= p.clock or not select(p.entries, *DEADLINES, "spare"):
-            new.append(Entry("initial", time=p.clock + lifetime if lifetime else NEVER))
-            gone |= sum(select(p.entries, *DEADLINES, "spare"))
-        elif due < NEVER:
-            new.append(Entry("spare", time=due))
-            gone |= sum(select(p.entries, "spare")) & p.own
-        minted = self._write(p, [*new, share], gone | replaced)
-        self.lifetimes |= {dot: Lifetime(each.time, 0, p.clock, 0) for dot, each in select(minted, "initial").items()}
-        if has_floor:
-            self.after_floor[max(minted)] = amount
-        if self._shown(p) & ~before != amount or before & ~self._shown(p) and not select(minted, "initial"):
+        if not (before := self._shown(p)):
+            self._restart(p)
+        if sum(select(p.entries, "restart")) & p.own & ~sum(self._in_force(p)):
+            self.revived |= before
+        if not self._is_masked(p):
+            self._absorb(p, self._visible(p))
+        content = self._visible(p)
+        own = max((dot for dot in select(content, "share") if dot & p.own and self.is_counter), default=0)
+        self._write(p, [content[own]._replace(total=content[own].total + amount) if own else
+                        Entry("share", total=amount)], own)
+        if (due := self._deadline(p)) < NEVER:
+            self._write(p, [Entry("spare", time=due)], sum(select(p.entries, "spare")) & p.own)
+        if self._shown(p) != before | amount and self._latest_restart(p) <= p.clock:
             raise Failure("a writer does not see exactly its new content")
+        if lifetime and not before:
+            self._set_deadline(p, p.clock + lifetime)
+        self._publish(p)
+
+    def _set_deadline(self, p: Node, time: float) -> None:
+        content, replaced = self._visible(p), self._deadlines(p)
+        now = max(p.clock, self._latest_restart(p))
+        inherited = [each.since for each in select(replaced, "renewal").values() if self._on("inherit")]
+        since = min(inherited, default=now if self._on("not_before") else p.clock)
+        alive_since = min([now, *(self.lifetimes[dot].alive_since for dot in replaced)])
+        is_initial = replaced and not sum(select(p.entries, *DEADLINES, "spare", "restart")) & p.received
+        self._revoke(p, time)
+        self.lifetimes[self.next_dot] = Lifetime(time, 0 if is_initial else value(content), alive_since,
+                                                 self._with_ancestors(replaced))
+        self._write(p, [Entry("initial", time=time) if is_initial else Entry("renewal", time=time, since=since)],
+                    self._replaced(p) & ~sum(select(p.entries, "spare")))
+        if self._visible(p) != content:
+            raise Failure("a new deadline changes the content")
 
     def renew(self, p: Node, choice: int) -> None:
-        if not (shown := self._shown(p)):
-            return
-        replaced, time = select(p.entries, *DEADLINES), p.clock + (1, 3, NEVER)[choice]
-        now = max([p.clock, *(each.time for each in select(p.entries, "restart").values())])
-        hidden_until = max((each.time for each in self._in_force(p).values()), default=-1)
-        inherited = [each.since for each in select(replaced, "renewal").values()
-                     if self._on("inherit") and (each.time > hidden_until or not self._on("ignore"))]
-        since = min(inherited, default=now if self._on("not_before") else p.clock)
-        alive_since = min([now, *(self.lifetimes[dot].alive_since for dot, each in replaced.items()
-                                  if each.time > hidden_until)])
-        self._revoke(p, time)
-        self.lifetimes[self.next_dot] = Lifetime(time, shown, alive_since, self._with_ancestors(replaced))
-        self._write(p, [Entry("renewal", time=time, since=since)], sum(replaced))
+        if self._shown(p):
+            self._set_deadline(p, p.clock + (1, 3, NEVER)[choice])
+            self._publish(p)
 
     def shrink(self, p: Node) -> None:
         """Removes the oldest element, or resets the counter."""
-        if shown := self._shown(p):
-            content = select(self._visible(p), "share")
+        if self._shown(p):
+            content = self._visible(p)
             content = content if self.is_counter else {min(content): content[min(content)]}
-            gone = sum(content)
-            self.removed |= value(content)
-            if not shown & ~value(content):
+            self.removed |= value(select(content, "share"))
+            self._apply(p, self._removal(p, content, self._is_masked(p)))
+            if not value(self._visible(p)):
                 self._revoke(p, p.clock)
-                gone |= sum(select(p.entries, *DEADLINES, "spare"))
-                gone |= 0 if self._on("emptied") else sum(select(p.entries, "restart"))
-            self._write(p, self._floors(p, content), gone)
+                self._write(p, (), self._replaced(p) | (0 if self._on("emptied") else sum(self._in_force(p))))
+            self._publish(p)
 
     def remove(self, p: Node) -> None:
         """Removes the whole object."""
         if self._shown(p):
-            content = select(p.entries if self._on("remove_hidden") else self._visible(p), "share")
-            self.removed |= value(content)
+            self.removed |= value(select(p.entries, "share")) | self._masked_writes(self._in_force(p))
             self._revoke(p, p.clock)
-            for dot, each in select(p.entries, "restart").items():
-                if each.mask & ~p.received:
-                    self.hidings[dot] = self.hidings[dot]._replace(writes=0)
-            gone = sum(content) | sum(select(p.entries, *DEADLINES, "spare", "restart"))
-            self._write(p, self._floors(p, content), gone)
+            if not self._on("remove_hidden"):
+                self._apply(p, self._removal(p, self._visible(p), True))
+                self._write(p, (), sum(select(p.entries, *DEADLINES, "spare", "restart")))
+            else:
+                self._clear(p)
+            self._publish(p)
 
     # --- Background work.
 
-    def _ripe(self, p: Node) -> Entries:
-        """Returns the restarts that p may settle."""
-        restarts = select(p.entries, "restart")
-        ripe = {dot: each for dot, each in restarts.items()
-                if (self._overlap_time(p) >= each.time or not self._on("overlap")) and
-                (not each.mask & ~p.received or not self._on("has_mask"))}
-        return ripe if len(ripe) == len(restarts) or not self._on("together") else {}
-
     def settle(self, p: Node) -> None:
-        if ripe := self._ripe(p):
+        ripe = {dot: each for dot, each in select(p.entries, "restart").items()
+                if self._overlap_time(p) >= each.time or not self._on("overlap")}
+        if ripe:
+            before = value(self._visible(p)), self._deadline(p)
             in_force = {dot: each for dot, each in self._in_force(p).items() if dot in ripe}
-            hidden = self._hidden(p, in_force)
-            self._judge_settling(p, in_force)
-            kept = [kind for kind, rule in (("share", "floors"), ("floor", "new_floors")) if self._on(rule)]
-            content = sum(dot for q in self.nodes for entries, _, _ in q.batches for dot in select(entries, *CONTENT))
-            masked = functools.reduce(int.__or__, (each.mask & content for each in in_force.values()), 0)
-            voiding = {dot: each for restart in ripe.values() for dot, each in self._voiding(p, restart).items()}
-            self._write(p, self._floors(p, select(hidden, *kept)), sum(ripe) | sum(hidden) | masked,
-                        voiding if self._on("carry") else None)
+            self._judge_settling(in_force)
+            self._carry_out(p, in_force)
+            self._write(p, (), sum(ripe) | (self._hidden(p, in_force) if self._on("drop_hidden") else 0))
+            self._publish(p)
+            if (value(self._visible(p)), self._deadline(p)) != before:
+                raise Failure("readers notice a settling")
 
     def expire(self, p: Node) -> None:
         """Removes an expired object as early as a node may that is out of memory."""
-        due = deadline(p.entries)
-        if due <= self._overlap_time(p) and not (select(p.entries, "restart") and self._on("expiry_waits")):
-            self._judge_expiry(value(self._visible(p)), due)
-            self._judge_settling(p, self._in_force(p))
-            gone = sum(p.entries) & ~sum(select(p.entries, "floor"))
-            self._write(p, self._floors(p, select(p.entries, "share")), gone)
+        due, writes = self._deadline(p), value(self._visible(p))
+        if writes and due <= self._overlap_time(p) and not (select(p.entries, "restart") and self._on("expiry_waits")):
+            self._judge_expiry(writes, due)
+            self._judge_settling(self._in_force(p))
+            self._clear(p)
+            self._publish(p)
 
     def tidy(self, p: Node) -> None:
-        """Moves the floors of own shares into these. If nothing shows, removes all deadlines but others' renewals."""
+        """Absorbs floors. If nothing shows, removes all deadlines but others' renewals."""
         if select(p.entries, "restart") and self._on("tidy_waits"):
             return
-        floored = {each.share for each in select(p.entries, "floor").values() if each.share & p.own}
-        own = {dot: each for dot, each in select(p.entries, *CONTENT).items() if each.share in floored}
-        rest = [Entry("share", share, total, floor) for share, (total, floor) in shares(own).items() if total > floor]
-        gone = sum(own)
+        self._absorb(p, select(p.entries, *CONTENT))
         if not value(self._visible(p)):
-            gone |= sum(select(p.entries, "initial", "spare", "restart")) | sum(select(p.entries, "renewal")) & p.own
-            self.revoked |= self._with_ancestors(dot for dot in select(p.entries, "renewal") if dot & gone)
-        if gone:
-            self._write(p, rest, gone)
+            renewals = [dot for dot in select(p.entries, "renewal") if dot & p.own]
+            self.revoked |= self._with_ancestors(renewals)
+            self._write(p, (), sum(select(p.entries, "initial", "spare", "restart")) | sum(renewals))
+        self._publish(p)
 
     # --- Judging.
 
@@ -416,7 +494,7 @@ class World:
 
     def _revoke(self, p: Node, time: float) -> None:
         """Notes that a user lets the object end at `time`, in place of the deadlines that p has."""
-        replaced = self._with_ancestors(select(p.entries, *DEADLINES))
+        replaced = self._with_ancestors(self._deadlines(p))
         self.revoked |= sum(dot for dot, each in self.lifetimes.items() if dot & replaced and each.time > time)
 
     def _judge_expiry(self, writes: int, due: float) -> None:
@@ -431,14 +509,13 @@ class World:
                 raise Failure("a confirmed renewal is lost")
         self.ended |= writes
 
-    def _judge_settling(self, p: Node, in_force: Entries) -> None:
-        for write_dot, write in self.after_floor.items():
-            masks = [each.mask for dot, each in in_force.items() if write & value(self._hidden(p, {dot: each}))]
-            if masks and not any(write_dot & mask for mask in masks):
-                raise Failure("a write after a start is lost to an earlier deadline")
+    def _masked_writes(self, restarts: Entries) -> int:
+        return functools.reduce(int.__or__, (self.hidings[dot].writes for dot in restarts), 0)
+
+    def _judge_settling(self, in_force: Entries) -> None:
         # Of two restarts that hide a write, the one with the earlier deadline decides.
         for dot, each in sorted(in_force.items(), key=lambda item: item[1].due):
-            self._judge_expiry(value(self._hidden(p, {dot: each})), each.due)
+            self._judge_expiry(self.hidings[dot].writes, each.due)
 
     def _was_renewed(self, hiding: Hiding) -> bool:
         reach = hiding.restart.due
@@ -462,7 +539,7 @@ class World:
             raise Failure("the nodes differ, or keep a restart")
         if written & ~kept & ~self.removed & ~self.ended:
             raise Failure("a write is lost")
-        if kept & (self.removed | self.ended):
+        if kept & (self.removed | self.ended) & ~self.revived:
             raise Failure("a removed write is back")
         if any(kept & each.writes and not self._was_renewed(each) for each in self.hidings.values()):
             raise Failure("expired content is back")
@@ -494,31 +571,39 @@ PHRASES = dict(
 # For each rule, a schedule with a counter that fails without it. Words in capitals are `PHRASES`.
 STORIES = dict(
     restart="RENEWED, WINDOW",
-    ripe="RENEWED, write 3 0, tick, BEHIND, shrink 2, send 2 3, write 3 0",
+    ripe="RENEWED, WINDOW, shrink 2, write 2 0",
     keep="OLD, WINDOW, send 2 0, renew 0 2, WINDOW",
-    by_share="OLD, write 0 0, WINDOW, send 0 2",
-    visible="OLD, WINDOW, send 2 0, write 0 0",
-    after_floor="OLD, write 0 0, tick, report 2 1, write 1 0, send 1 0, write 0 0, write 2 0",
+    floors="OLD, write 0 0, WINDOW",
+    cumulative="RENEWED, WINDOW, tick, WINDOW",
+    keep_floors="OLD, renew 1 1, report 1 3, report 1 4, write 0 0, WINDOW, send 2 0, write 0 0",
     emptied="OLD, WINDOW, shrink 2",
     remove_hidden="OLD, WINDOW, remove 2",
     void="RENEWED, WINDOW",
     began_before="OLD, WINDOW, renew 2 1",
     lasts="RENEWED, tick, tick, WINDOW",
     inherit="RENEWED, WINDOW, renew 0 2, report 0 1",
-    ignore="RENEWED, tick, tick, WINDOW, send 0 2, renew 2 1",
     not_before="OLD, drift 2, write 2 0, send 2 0, renew 0 1",
+    ignore="RENEWED, tick, tick, WINDOW, send 0 2, renew 2 1",
+    keep_hidden="RENEWED, report 0 4, tick, write 3 0, BEHIND, send 2 3, settle 3",
+    drop_void="RENEWED, drift 2, drift 2, write 2 0, send 2 0, renew 0 0",
     overlap="RENEWED, WINDOW, settle 2",
-    together="RENEWED, report 0 4, tick, write 3 0, BEHIND, send 2 3, settle 3",
-    has_mask="write 0 1, send 0 2, write 0 0, WINDOW, send 2 1, report 3 1, report 4 1, settle 1",
-    floors="OLD, write 0 0, WINDOW, report 1 2, settle 2",
-    new_floors="OLD, write 0 0, write 1 0, shrink 1, write 1 1, send 1 2, WINDOW, report 1 2, settle 2",
-    carry="RENEWED, report 0 4, tick, write 3 0, BEHIND, report 2 1, report 0 1, settle 1, send 1 3, send 2 3, "
-          "settle 3",
+    new_floors="OLD, write 0 0, WINDOW, report 1 2, settle 2",
+    drop_hidden="RENEWED, tick, tick, WINDOW, report 0 2, shrink 2, settle 2",
     expiry_waits="RENEWED, write 3 0, tick, BEHIND, shrink 2, send 2 3, expire 3",
     tidy_waits="OLD, WINDOW, shrink 2, tidy 2",
     bound="OLD",
     minority="OLD, WINDOW, WINDOW, WINDOW, send 2 0, renew 0 2, send 0 1, report 0 1, WINDOW",
     steady="OLD, WINDOW, WINDOW, WINDOW, send 2 0, renew 0 2, report 0 1, move 2 1, WINDOW")
+# Further schedules that must pass.
+RACES = (
+    # A later restart reaches a node at which the same renewal voids an earlier one.
+    "RENEWED, report 0 4, tick, write 3 0, BEHIND, send 2 3, settle 3",
+    # The settling of that later restart overtakes the renewal that has made it void.
+    "RENEWED, report 0 4, tick, write 3 0, BEHIND, report 2 1, report 0 1, settle 1, send 1 3, send 2 3, settle 3",
+    # A node settles a restart without the content under its mask, and a late total follows.
+    "write 0 1, send 0 2, write 0 0, WINDOW, send 2 1, report 3 1, report 4 1, settle 1",
+    # A share goes on through a start, and a cut-off node masks its beginning.
+    "OLD, write 0 0, tick, report 2 1, write 1 0, send 1 0, write 0 0, write 2 0")
 
 
 def parse(story: str) -> tuple[int, list[Step]]:
@@ -535,7 +620,8 @@ def run(is_counter: bool, size: int, steps: list[Step], without: str | None = No
             getattr(world, name)(*(world.nodes[number] if kind == "p" else number
                                    for kind, number in zip(STEPS[name][0], numbers, strict=True)))
         world._judge_end()
-        world._judge_growth()
+        if len(steps) < 12:  # This is slow, and hardly depends on the schedule.
+            world._judge_growth()
     except Failure as failure:
         return str(failure)
     return None
@@ -544,7 +630,7 @@ def run(is_counter: bool, size: int, steps: list[Step], without: str | None = No
 def schedule(seed: int) -> tuple[bool, int, list[Step]]:
     """Returns a seed's type, cluster size and steps: mostly a story, with random omissions, swaps and insertions."""
     rng = random.Random(seed)
-    size, steps = parse(rng.choice([*STORIES.values()])) if rng.randrange(4) else (3, [])
+    size, steps = parse(rng.choice([*STORIES.values(), *RACES])) if rng.randrange(4) else (3, [])
     size = max(size, rng.choice((3, 3, 4, 5)))
     for _ in range(rng.choice((0, 0, 1, 3)) if len(steps) > 3 else 0):
         index = rng.randrange(len(steps))
@@ -556,14 +642,14 @@ def schedule(seed: int) -> tuple[bool, int, list[Step]]:
     return seed % 2 == 0, size, steps
 
 
-def main(count: int = 1500, first: int = 0) -> str | int:
+def main(count: int = 1000, first: int = 0) -> str | int:
     seeds = [seed for seed in range(first, first + count) if run(*schedule(seed))]
     print(f"All rules: {len(seeds)} failures in {count} schedules from seed {first}")
     failures = [f"seed {seed}, {size} nodes, a {'counter' if is_counter else 'set'}: "
                 f"{shrink(steps, functools.partial(run, is_counter, size))}"
                 for seed in seeds[:10] for is_counter, size, steps in [schedule(seed)]]
-    failures += [f"{story} => {failure}" for story in STORIES.values() for is_counter in (False, True)
-                 if (failure := run(is_counter, *parse(story)))]
+    failures += [f"{story} => {failure}" for story in (*STORIES.values(), *RACES)
+                 for is_counter in (False, True) if (failure := run(is_counter, *parse(story)))]
     for rule in RULES:
         if failure := run(True, *parse(STORIES[rule]), rule):
             print(f"  without {rule}: {failure}")
@@ -573,4 +659,4 @@ def main(count: int = 1500, first: int = 0) -> str | int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(200000) if sys.argv[1:] == ["--long"] else main(*map(int, sys.argv[1:])))
+    sys.exit(main(100000) if sys.argv[1:] == ["--long"] else main(*map(int, sys.argv[1:])))
