@@ -24,6 +24,9 @@ Writes.
 - keep_floors: While a restart is in force, a writer neither absorbs nor drops its floors. They may belong to a mask.
 - emptied: A write that empties the visible content clears the deadlines, but keeps the restarts that are in force.
 - remove_hidden: The removal of the whole object includes the hidden content, and the restarts.
+- carry_out: That removal, like a start without a restart, first joins the masks. They may cover content that it lacks.
+- overtaken: A start keeps the renewals that have not ended. They may have overtaken their content.
+- in_order: A restart's `at` is no earlier than that of any other. A hidden renewal could otherwise void it at once.
 
 Renewals. A restart is *in force* unless it is void.
 - void: A restart is *void* while the object has a renewal that began before `due`, and lasts beyond `at`.
@@ -33,12 +36,14 @@ Renewals. A restart is *in force* unless it is void.
 - not_before: The writer's time counts as no earlier than the `at` of any restart, since clocks differ.
 - ignore: A hidden renewal does not count as a deadline, and passes no `since` on.
 - keep_hidden: Restarts, renewals and emptying writes keep it, since it may void an earlier restart.
+- in_force_only: They keep it only for a restart that is in force. Otherwise, it would count again.
 - drop_void: They remove the void restarts.
 
 Settling. Any node may *settle* a restart: it removes it, and joins its mask if it is in force. Several may do so.
 - overlap: Its overlap time must have reached `at`.
 - new_floors: It gives the mask's floors new dots, since a watermark may include the old ones.
 - drop_hidden: It removes the renewals that a restart in force hides.
+- transfer: The tombstones that a transfer adds for the sender's watermark leave out the dots of the masks.
 - expiry_waits: An object with restarts does not expire for good.
 - tidy_waits: Nor is it tidied or folded.
 
@@ -60,16 +65,11 @@ Limits of the rules:
 - A write from before the deadline survives unless a mask covers it. It survives a start in the same way.
 - The reset of a share that has grown beyond its mask also removes the hidden part of that share.
 - If a renewal reaches a node too late, and voids a restart only there, that node's hidden share may count again.
-- Hidden content shows again if a node that still lacks it removes the object, or starts it without a restart.
-- A start removes a renewal that has overtaken its content. That renewal then voids no restart.
-- If clocks differ, a renewal that one restart hides can void the next one at once.
-- A write that empties an object keeps the renewals that a void restart hides, and these count again.
-- The tombstones that a transfer adds for a watermark can remove the floors of a mask. This is not modelled.
 - A void restart leaves its own deadline, and the later one applies. Without one, the old content has none either.
 - An expired renewal that is left beside a later start passes its `since` on. That can void the restart of a third node.
 - At the bound, a minority of several nodes can remove renewed content that one of them has passed on only just then.
 
-Simplifications: no node crashes or forgets tombstones, and there are no folds, transfers or nested types.
+Simplifications: no node crashes or forgets tombstones, and there are no folds or nested types.
 """
 import functools
 import math
@@ -192,7 +192,7 @@ class World:
         self.revoked = 0  # the deadlines that a user has shortened or removed
         self.removed = 0  # the writes that a user has removed
         self.ended = 0  # the writes that expiry has removed
-        self.revived = 0  # the writes that may show again, as the limits say
+        self.revived = 0  # the writes that a node has sent again while their restart was void
 
     def _on(self, rule: str) -> bool:
         return rule in self.rules
@@ -257,6 +257,12 @@ class World:
             self.report(q, p)
         for q in self.nodes:
             self.report(p, q)
+
+    def transfer(self, p: Node, q: Node) -> None:
+        """q loads the object from p, whose watermark includes all batches."""
+        if all(node.vector == p.vector for node in self.nodes):
+            masks = [each.mask for each in select(p.entries, "restart").values() if self._on("transfer")]
+            q.state = q.state.join(State({}, p.received & ~functools.reduce(State.join, masks, p.state).seen))
 
     def move(self, p: Node, side: int) -> None:
         """Cuts p off from its side of the network, and links it to the nodes of another one."""
@@ -338,7 +344,7 @@ class World:
         restarts, in_force = select(p.entries, "restart"), self._in_force(p)
         kept = sum(in_force if self._on("drop_void") else restarts)
         if self._on("keep_hidden"):
-            kept |= self._hidden(p, restarts)
+            kept |= self._hidden(p, in_force if self._on("in_force_only") else restarts)
         return sum(select(p.entries, *DEADLINES, "spare", "restart")) & ~kept
 
     def _carry_out(self, p: Node, restarts: Entries) -> None:
@@ -350,12 +356,12 @@ class World:
                 needed = [each for each in floors.values() if not each.share & p.own or each.share in begun]
                 self._write(p, needed, sum(restart.mask.entries))
 
-    def _clear(self, p: Node) -> None:
-        self.revived |= self._masked_writes(self._in_force(p)) & ~value(select(p.entries, "share"))
-        for dot in self._in_force(p):
-            self.hidings[dot] = self.hidings[dot]._replace(writes=self.hidings[dot].writes & ~self.revived)
+    def _clear(self, p: Node, kept: int = 0) -> None:
+        """Removes everything but the dots `kept`."""
+        if self._on("carry_out"):
+            self._carry_out(p, self._in_force(p))
         self._apply(p, self._removal(p, p.entries, False))
-        self._write(p, (), sum(select(p.entries, *DEADLINES, "spare", "restart")))
+        self._write(p, (), sum(select(p.entries, *DEADLINES, "spare", "restart")) & ~kept)
 
     def _is_at_bound(self, p: Node) -> bool:
         return (self._on("bound") and len(self._in_force(p)) >= RESTARTS_MAX and
@@ -366,11 +372,13 @@ class World:
         """Ends the content of an object that has expired or is empty."""
         content, due, in_force = self._visible(p), self._deadline(p), self._in_force(p)
         doubted = max(due if value(content) else 0, self._latest_restart(p) if self._on("ripe") else 0)
-        self._revoke(p, p.clock)
+        at = max(p.clock, self._latest_restart(p)) if self._on("in_order") else p.clock
+        kept = sum(dot for dot, each in select(p.entries, "renewal").items()
+                   if each.time > at and self._on("overtaken"))
         if self._overlap_time(p) >= doubted or not self._on("restart"):
             self._judge_expiry(value(content), due)
             self._judge_settling(in_force)
-            self._clear(p)
+            self._clear(p, kept)
         elif self._is_at_bound(p):
             is_excused = 1 < len(self._side_of(p)) < len(self.nodes) / 2
             self._judge_expiry(value(select(content, "share")) & value(p.entries), -NEVER if is_excused else due)
@@ -380,12 +388,11 @@ class World:
             mask = mask if self._on("floors") else mask._replace(entries={})
             if self._on("cumulative"):
                 mask = functools.reduce(State.join, (each.mask for each in in_force.values()), mask)
-            restart = Entry("restart", time=p.clock, due=due, mask=mask)
-            self.hidings[self.next_dot] = Hiding(restart, 0 if self._voiding(p, restart) else
-                                                 value(content) | self._masked_writes(in_force), p.state.seen)
+            restart = Entry("restart", time=at, due=due, mask=mask)
+            self.hidings[self.next_dot] = Hiding(restart, value(content) | self._masked_writes(in_force), p.state.seen)
             self._write(p, [restart], 0 if self._on("keep") else sum(in_force))
         self.lifetimes[self.next_dot] = Lifetime(NEVER, 0, p.clock, 0)
-        self._write(p, [Entry("initial", time=NEVER)], self._replaced(p))
+        self._write(p, [Entry("initial", time=NEVER)], self._replaced(p) & ~kept)
 
     def write(self, p: Node, lifetime: int) -> None:
         """Adds an element, or increments. A start has the deadline never, or in `lifetime` ticks."""
@@ -402,7 +409,7 @@ class World:
                         Entry("share", total=amount)], own)
         if (due := self._deadline(p)) < NEVER:
             self._write(p, [Entry("spare", time=due)], sum(select(p.entries, "spare")) & p.own)
-        if self._shown(p) != before | amount and self._latest_restart(p) <= p.clock:
+        if self._shown(p) != before | amount:
             raise Failure("a writer does not see exactly its new content")
         if lifetime and not before:
             self._set_deadline(p, p.clock + lifetime)
@@ -438,6 +445,8 @@ class World:
             if not value(self._visible(p)):
                 self._revoke(p, p.clock)
                 self._write(p, (), self._replaced(p) | (0 if self._on("emptied") else sum(self._in_force(p))))
+                if self._deadline(p) < NEVER:
+                    raise Failure("an emptied object keeps a deadline")
             self._publish(p)
 
     def remove(self, p: Node) -> None:
@@ -557,7 +566,7 @@ class World:
 # The arguments and the weight of each step. `p` is a node, and `x` is 0, 1 or 2.
 STEPS = dict(write=("px", 8), renew=("px", 6), shrink=("p", 2), remove=("p", 1), settle=("p", 4), expire=("p", 2),
              tidy=("p", 2), send=("pp", 6), send_one=("pp", 4), report=("pp", 5), sync=("p", 2), move=("px", 1),
-             tick=("", 5), drift=("p", 1))
+             transfer=("pp", 1), tick=("", 5), drift=("p", 1))
 
 PHRASES = dict(
     # All nodes have an object that expires at time 1.
@@ -578,6 +587,9 @@ STORIES = dict(
     keep_floors="OLD, renew 1 1, report 1 3, report 1 4, write 0 0, WINDOW, send 2 0, write 0 0",
     emptied="OLD, WINDOW, shrink 2",
     remove_hidden="OLD, WINDOW, remove 2",
+    carry_out="write 0 1, send 0 2, WINDOW, send 2 1, tick, report 3 1, report 4 1, write 1 0",
+    overtaken="write 0 1, send 0 1, renew 1 1, send 1 2, report 2 1, write 2 0, tick, write 0 0",
+    in_order="RENEWED, drift 2, drift 2, drift 2, write 2 0, send 2 0, renew 0 0, tick, write 0 0",
     void="RENEWED, WINDOW",
     began_before="OLD, WINDOW, renew 2 1",
     lasts="RENEWED, tick, tick, WINDOW",
@@ -585,10 +597,12 @@ STORIES = dict(
     not_before="OLD, drift 2, write 2 0, send 2 0, renew 0 1",
     ignore="RENEWED, tick, tick, WINDOW, send 0 2, renew 2 1",
     keep_hidden="RENEWED, report 0 4, tick, write 3 0, BEHIND, send 2 3, settle 3",
+    in_force_only="OLD, renew 1 2, renew 0 1, send 0 2, tick, tick, WINDOW, send 1 2, shrink 2",
     drop_void="RENEWED, drift 2, drift 2, write 2 0, send 2 0, renew 0 0",
     overlap="RENEWED, WINDOW, settle 2",
     new_floors="OLD, write 0 0, WINDOW, report 1 2, settle 2",
     drop_hidden="RENEWED, tick, tick, WINDOW, report 0 2, shrink 2, settle 2",
+    transfer="OLD, write 0 0, WINDOW, sync 0, transfer 0 1, settle 1",
     expiry_waits="RENEWED, write 3 0, tick, BEHIND, shrink 2, send 2 3, expire 3",
     tidy_waits="OLD, WINDOW, shrink 2, tidy 2",
     bound="OLD",
