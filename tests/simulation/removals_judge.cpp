@@ -13,14 +13,6 @@ namespace {
 
 constexpr std::uint64_t microseconds_per_second = 1'000'000;
 
-[[nodiscard]] std::string text_of(unit_set units) {
-    std::string text;
-    for (; units != 0; units &= units - 1) {
-        text += (text.empty() ? "" : " ") + std::to_string(std::countr_zero(units));
-    }
-    return "{" + text + "}";
-}
-
 /// Returns the units in the slots of `units`.
 [[nodiscard]] unit_set slots_of(object_kind kind, unit_set units) {
     unit_set slots = 0;

@@ -6,6 +6,7 @@
 #include <phoenix/crdt/rw_set.hpp>
 
 #include <array>
+#include <bit>
 #include <type_traits>
 
 namespace phoenix::simulation::removals {
@@ -70,7 +71,7 @@ void show_count(std::int64_t count, reading& found) {
 }
 
 template <class T>
-void show(const T& state, reading& found) {
+void show_state(const T& state, reading& found) {
     if constexpr (std::is_same_v<T, counter>) {
         show_count(state.value(), found);
     } else if constexpr (std::is_same_v<T, text_value>) {
@@ -78,7 +79,7 @@ void show(const T& state, reading& found) {
             show_text(*state.get(), found);
         }
     } else if constexpr (std::is_same_v<T, summary>) {
-        show(state.value(), found);
+        show_state(state.value(), found);
     } else if constexpr (std::is_same_v<T, text_map> || std::is_same_v<T, stamped_map>) {
         for (const auto& [key, unit] : state) {
             show_text(unit, found);
@@ -90,7 +91,7 @@ void show(const T& state, reading& found) {
     } else if constexpr (std::is_same_v<T, nested_map>) {
         for (const auto& [outer_key, inner] : state) {
             for (const auto& [inner_key, elements] : inner) {
-                show(elements, found);
+                show_state(elements, found);
             }
         }
     } else {
@@ -101,6 +102,14 @@ void show(const T& state, reading& found) {
 }
 
 } // namespace
+
+std::string text_of(unit_set units) {
+    std::string text;
+    for (; units != 0; units &= units - 1) {
+        text += (text.empty() ? "" : " ") + std::to_string(std::countr_zero(units));
+    }
+    return "{" + text + "}";
+}
 
 const char* name_of(object_kind kind) {
     constexpr std::array<const char*, object_kinds> names{"counter",     "set",        "value",  "map",
@@ -139,6 +148,22 @@ replication::type_registry object_types() {
     return types;
 }
 
+void show(const counter& state, reading& found) {
+    show_state(state, found);
+}
+
+void show(const text_set& state, reading& found) {
+    show_state(state, found);
+}
+
+void show(const text_value& state, reading& found) {
+    show_state(state, found);
+}
+
+void show(const text_map& state, reading& found) {
+    show_state(state, found);
+}
+
 std::uint64_t object_handle::version() const {
     const replication::stored_object* const found = with_type(kind, [this]<class T>(std::type_identity<T>) {
         return objects.find_object(objects.types().at<replication::stored_type<T>>(), key);
@@ -152,10 +177,10 @@ reading object_handle::read() const {
         using stored = replication::stored_type<T>;
         const stored& state = objects.read<stored>(key);
         if constexpr (replication::expirable<stored>) {
-            show(state.value(), found);
+            show_state(state.value(), found);
             found.deadline = state.deadline();
         } else {
-            show(state, found);
+            show_state(state, found);
         }
     });
     return found;

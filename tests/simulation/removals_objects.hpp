@@ -33,6 +33,9 @@ enum class object_kind : std::uint8_t {
 
 inline constexpr std::size_t object_kinds = 10;
 
+/// Returns a text such as "{0 3}".
+[[nodiscard]] std::string text_of(unit_set units);
+
 [[nodiscard]] const char* name_of(object_kind kind);
 
 /// True if units replace each other, and readers see only one of the concurrent ones.
@@ -50,6 +53,12 @@ struct reading {
     bool is_valid = true;
     std::uint64_t deadline = no_deadline;
 };
+
+/// Adds the units of a state to `found`.
+void show(const replication::counter& state, reading& found);
+void show(const replication::set<std::string>& state, reading& found);
+void show(const replication::value<std::string>& state, reading& found);
+void show(const replication::map<std::string, std::string>& state, reading& found);
 
 /// An object in one copy of a shard. The changes throw like replication::object::update().
 struct object_handle {

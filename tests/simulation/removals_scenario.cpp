@@ -5,6 +5,8 @@
 //
 // removals_judge.hpp judges each copy after each event. In the end, all copies must be equal and free of garbage. An
 // operator empties the nodes that the others refuse, but only after an old disk or a removed node has been used.
+//
+// Each seed also runs one of the trials of removals_trial.hpp: renewals, early writes, batches or suspensions.
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/with_scope.hpp>
@@ -13,6 +15,7 @@
 #include "node/node_impl.hpp"
 #include "packing.hpp"
 #include "removals_judge.hpp"
+#include "removals_trial.hpp"
 #include "scenario_nodes.hpp"
 #include "scenarios.hpp"
 #include "storage/file_io.hpp"
@@ -20,6 +23,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <map>
 #include <optional>
@@ -700,7 +704,23 @@ private:
 } // namespace removals
 
 net::sim::outcome run_removals(const net::sim::run_options& options) {
-    return removals::deployment(options).run();
+    constexpr std::array trials{&removals::try_renewals, &removals::try_early_writes, &removals::try_batches,
+                                &removals::try_suspensions};
+    const auto run_trial = trials.at(options.seed % trials.size());
+    // A journal has the story of one world, so the trial writes to it only if it fails.
+    net::sim::run_options quiet = options;
+    quiet.journal = {};
+    const net::sim::outcome tried = run_trial(quiet);
+    if (!tried.failure.empty()) {
+        return options.journal ? run_trial(options) : tried;
+    }
+    net::sim::outcome found = removals::deployment(options).run();
+    found.trace ^= tried.trace;
+    found.simulated += tried.simulated;
+    for (const auto& [name, count] : tried.tallies) {
+        found.tallies[name] += count;
+    }
+    return found;
 }
 
 } // namespace phoenix::simulation
