@@ -169,11 +169,14 @@ bool deadlines::has_renewal_after(const dot_vector& joined) const {
             return false;
         }
         bool is_wanted = true;
+        // A node that has nothing from any of the writers never had the object, as when it restores a backup.
+        bool knows_a_writer = false;
         entries_.context().for_each_interval(
             [&](const replica_id& writer, std::uint64_t, std::uint64_t last) {
                 is_wanted = is_wanted && (writer == by.replica || last <= joined.at(writer));
+                knows_a_writer = knows_a_writer || joined.at(writer) > 0;
             });
-        return is_wanted;
+        return is_wanted && knows_a_writer;
     });
 }
 

@@ -526,6 +526,41 @@ BOOST_AUTO_TEST_CASE(deadlines_keep_running_and_leases_end) {
     BOOST_TEST(lab.await(1, ann.shift.read()).value_or_throw() == 0);
 }
 
+BOOST_AUTO_TEST_CASE(a_restored_renewal_is_not_late) {
+    lab_layout next;
+    {
+        backup_lab lost;
+        lost.start();
+        lost.fill();
+        // These are saved in slices.
+        for (int number = 0; number < 100; ++number) {
+            lost[2]->open<page_map>("book").update(
+                [&](auto pages) { pages.put(number, backup_lab::page(number)); });
+            lost.put_placed_page("atlas", number);
+        }
+        agents::agent<courier> ann = lost[2]->open_agent<courier>("ann");
+        lost.await(2, ann.town.set("Leeds")).throw_if_failed();
+        for (const auto lifetime : {1h, 2h}) {
+            lost[2]->open<name_set>("guests").expire_after(lifetime);
+            lost[2]->open<counter>("hits").expire_after(lifetime);
+            lost[2]->open<page_map>("book").expire_after(lifetime);
+            lost.await(1, lost.carts().expire_after<counter>("cart:1", lifetime)).throw_if_failed();
+            lost.await(1, lost.carts().expire_after<page_map>("atlas", lifetime)).throw_if_failed();
+            lost.await(2, ann.town.expire_after(lifetime)).throw_if_failed();
+            lost.world.run_for(1s);
+        }
+        static_cast<void>(lost.save());
+        next = lost.successor();
+    }
+    backup_lab lab(next);
+    lab.start();
+    for (const node_id id : {1, 2, 3}) {
+        lab.expect_filled(id);
+        BOOST_TEST(lab[id]->open<page_map>("book").deadline().has_value());
+        BOOST_TEST(!lab[id].has_event("late_renewal"), "node " << id << " warns of a late renewal");
+    }
+}
+
 BOOST_AUTO_TEST_CASE(former_writers_count_as_ended_even_if_their_clocks_were_ahead) {
     lab_layout next;
     {

@@ -120,7 +120,7 @@ public:
     [[nodiscard]] bool has_only_spares() const noexcept;
 
     /// True if there is a renewal, and `joined` has the writes of all other replicas that have set a deadline. So the
-    /// renewal has not overtaken the deadline that it replaces.
+    /// renewal has not overtaken the deadline that it replaces. False if `joined` has nothing from any of them.
     [[nodiscard]] bool has_renewal_after(const dot_vector& joined) const;
 
     [[nodiscard]] bool has_renewal_of(node_id node) const noexcept;
