@@ -282,10 +282,11 @@ struct presence_options {
 
 /// Publish and subscribe (docs/guides/messages.md).
 struct pubsub_options {
-    /// Further messages for a node are dropped while this many bytes wait to be sent to it. At least 64 KiB.
+    /// Further messages for a node are dropped while this many bytes wait to be sent to it. A node drops its oldest
+    /// messages from one publisher while this many wait for the writes that preceded them. At least 64 KiB.
     std::size_t backlog_bytes_max = 32UL * 1024 * 1024;
-    /// The longest time for which an arrived message waits for the writes that preceded it: at most 10 s.
-    /// pubsub::until_subscribed() waits twice as long.
+    /// The time for which an arrived message still waits for those writes once its publisher's link has ended. It is
+    /// dropped then. At most 10 s. pubsub::until_subscribed() waits twice as long for a silent node.
     net::nanoseconds wait_max = std::chrono::milliseconds(500);
 
     /// Throws errc::invalid_options with the name of the invalid field.

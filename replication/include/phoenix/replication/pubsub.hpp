@@ -5,8 +5,8 @@
 //   co_await channels.until_subscribed();
 //   other.channels().publish("news", "tea is ready");
 //
-// A message arrives at most once, and in the order of its publishing node. Nothing is stored or repeated: see
-// docs/guides/messages.md. Use this class only on the loop's thread.
+// A message arrives at most once, in the order of its publishing node, and never before that node's earlier writes to
+// ordinary objects. Nothing is stored or repeated: see docs/guides/messages.md. Use this class only on the loop's thread.
 #pragma once
 
 #include <phoenix/net/task.hpp>
@@ -60,7 +60,7 @@ public:
     }
 
     /// Waits until the linked nodes know the present subscriptions, and this node has the writes that they had made
-    /// until then. A node that does not confirm this in time is not awaited again before it does.
+    /// until then. A node that does not answer in time (pubsub_options::wait_max) is not awaited again before it does.
     [[nodiscard]] virtual net::task<> until_subscribed() = 0;
 
     /// Returns the number of subscriptions with exactly this name, on all reachable nodes.

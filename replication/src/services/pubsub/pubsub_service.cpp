@@ -38,6 +38,20 @@ void expect_message_part(std::string_view what, std::size_t bytes_max, std::size
     return peer.bulk_backlog ? peer.bulk_backlog(codec::frame_kind::publication) : 0;
 }
 
+[[nodiscard]] std::uint64_t count_messages(std::span<const std::byte> packet) {
+    std::uint64_t count = 0;
+    try {
+        for (crdt::byte_reader in(packet); in.remaining() > 0;) {
+            ++count;
+            static_cast<void>(in.read_string());
+            static_cast<void>(in.read_string());
+        }
+    } catch (const crdt::decode_error&) { // NOLINT(bugprone-empty-catch)
+        // The rest of a malformed packet counts as one message.
+    }
+    return count;
+}
+
 } // namespace
 
 pubsub_service::pubsub_service(const pubsub_options& options, const codec::limits& frames,
@@ -74,6 +88,7 @@ std::size_t pubsub_service::publish(std::string_view channel, std::string_view p
 bool pubsub_service::has_room(const packet_outbox& outbox) noexcept {
     const bool is_full = outbox.bytes() >= options_.backlog_bytes_max;
     dropped_ += is_full ? 1 : 0;
+    has_unlogged_drop_ = has_unlogged_drop_ || is_full;
     return !is_full;
 }
 
@@ -92,8 +107,8 @@ net::task<> pubsub_service::until_subscribed() {
         bool must_wait = false;
         for (auto& [id, link] : links_) {
             if (link.known_version < version && !link.is_late) {
-                link.is_late = loop.now() >= deadline;
-                must_wait = !link.is_late;
+                link.is_late = loop.now() >= deadline && !is_confirming(link.peer.replica, version);
+                must_wait = must_wait || !link.is_late;
             }
         }
         if (!must_wait) {
@@ -145,7 +160,18 @@ void pubsub_service::link_down(net::monotonic_time /*now*/, link_id link) noexce
     confirmed_.set();
 }
 
-void pubsub_service::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
+bool pubsub_service::is_linked(const crdt::replica_id& peer) const noexcept {
+    return std::ranges::any_of(links_,
+                               [&peer](const auto& each) { return each.second.peer.replica == peer; });
+}
+
+bool pubsub_service::is_confirming(const crdt::replica_id& peer, std::uint64_t version) const noexcept {
+    const auto found = inboxes_.find(peer);
+    return found != inboxes_.end() && !found->second.packets.empty() &&
+           found->second.packets.back().known_version >= version;
+}
+
+void pubsub_service::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
     const auto piece = codec::decode<codec::publication>(frame.payload(), frames_);
     const auto found = links_.find(link);
     if (found == links_.end()) {
@@ -163,8 +189,7 @@ void pubsub_service::receive(net::monotonic_time now, link_id link, const codec:
         return;
     }
     packet_inbox& inbox = inboxes_[from.peer.replica];
-    inbox.packets.push_back({piece.after_batch, piece.known_version, std::exchange(from.partial, {}),
-                             net::later(now, options_.wait_max)});
+    inbox.packets.push_back({piece.after_batch, piece.known_version, std::exchange(from.partial, {})});
     inbox.bytes += inbox.packets.back().bytes.size() + packet_outbox::packet_overhead_bytes;
     has_work_ = true;
 }
@@ -194,7 +219,7 @@ void pubsub_service::tick(net::monotonic_time now, protocol_output& out) {
     seal_packets();
     send_packets(now, out);
     deliver_packets(now, out);
-    if (std::exchange(logged_drops_, dropped_) != dropped_) {
+    if (std::exchange(has_unlogged_drop_, false)) {
         out.log(net::log_level::warning, "messages_dropped",
                 "published messages were dropped, since too many wait for one node "
                 "(pubsub_options::backlog_bytes_max)",
@@ -243,20 +268,39 @@ void pubsub_service::deliver_packets(net::monotonic_time now, protocol_output& o
         deliver(*each, out);
     }
     for (auto& [origin, inbox] : inboxes_) {
-        const std::uint64_t joined = batches_.joined(origin);
+        // The batches of a linked publisher are on their way. Those of another one can only come through other nodes.
+        inbox.due =
+            is_linked(origin) ? net::no_deadline : std::min(inbox.due, net::later(now, options_.wait_max));
+        const std::uint64_t dropped_before = dropped_;
         while (!inbox.packets.empty()) {
-            if (const received_packet& next = inbox.packets.front();
-                next.after_batch > joined && now < next.due && inbox.bytes <= options_.backlog_bytes_max) {
+            const received_packet& next = inbox.packets.front();
+            const std::size_t rest = inbox.bytes - next.bytes.size() - packet_outbox::packet_overhead_bytes;
+            const bool has_writes = batches_.has_joined(origin, next.after_batch);
+            if (!has_writes && now < inbox.due && rest < options_.backlog_bytes_max) {
                 // Any tick may follow the batch for which the packet waits.
                 has_work_ = true;
-                next_tick_ = std::min(next_tick_, next.due);
+                next_tick_ = std::min(next_tick_, inbox.due);
                 break;
             }
             const received_packet packet = std::move(inbox.packets.front());
             inbox.packets.pop_front();
-            inbox.bytes -= packet.bytes.size() + packet_outbox::packet_overhead_bytes;
-            confirm(origin, packet.known_version);
-            deliver(packet.bytes, out);
+            inbox.bytes = rest;
+            if (has_writes) {
+                confirm(origin, packet.known_version);
+                deliver(packet.bytes, out);
+            } else {
+                // No confirmation is lost, since each later packet repeats it.
+                dropped_ += count_messages(packet.bytes);
+            }
+        }
+        if (dropped_ != dropped_before) {
+            out.log(net::log_level::warning, "messages_dropped",
+                    fmt::format(
+                        "messages of node {} were dropped, since its earlier writes have not arrived, and {}",
+                        origin.node,
+                        now < inbox.due ? "too many wait for them (pubsub_options::backlog_bytes_max)"
+                                        : "its link has ended (pubsub_options::wait_max)"),
+                    {{"peer", origin.node}, {"total", dropped_}});
         }
     }
     std::erase_if(inboxes_, [](const auto& each) { return each.second.packets.empty(); });
@@ -298,7 +342,9 @@ void pubsub_service::write_metrics(telemetry::metric_writer& out) const {
         .add(published_);
     out.counter("phoenix_pubsub_received_total", "Messages that arrived for subscribers on this node.")
         .add(delivered_);
-    out.counter("phoenix_pubsub_dropped_total", "Messages that found a backlog full.").add(dropped_);
+    out.counter("phoenix_pubsub_dropped_total",
+                "Messages that found a backlog full, or waited in vain for earlier writes.")
+        .add(dropped_);
     out.gauge("phoenix_pubsub_backlog_bytes", "Size of the messages that wait to be sent.").add(backlog);
 }
 

@@ -2,8 +2,8 @@
 //
 // A publisher looks up the subscribing processes in presence (topic_table.hpp), and sends each its messages of one turn
 // in a packet, over the link between the two. Packets are neither acknowledged nor repeated, and each also confirms the
-// subscriptions that its publisher knows. The service is idle while no node has a subscription. Use it only on the
-// loop's thread.
+// subscriptions that its publisher knows. A packet names its publisher's last batch, and is delivered only after that
+// batch, or else not at all. The service is idle while no node has a subscription. Use it only on the loop's thread.
 #pragma once
 
 #include <phoenix/net/event.hpp>
@@ -26,8 +26,8 @@ public:
     struct batch_source {
         /// Puts all local writes into batches, and returns the number of the last one.
         std::function<std::uint64_t()> close;
-        /// Returns the number of the last joined batch of an origin.
-        std::function<std::uint64_t(const crdt::replica_id&)> joined;
+        /// True if this node has joined a batch of an origin, and the batches that precede it on the origin's node.
+        std::function<bool(const crdt::replica_id&, std::uint64_t)> has_joined;
     };
 
     pubsub_service(const pubsub_options& options, const codec::limits& frames,
@@ -58,14 +58,14 @@ private:
         std::uint64_t after_batch = 0;
         std::uint64_t known_version = 0;
         std::vector<std::byte> bytes;
-        /// The time at which the packet stops waiting for `after_batch`.
-        net::monotonic_time due;
     };
 
     /// The packets of one publisher that wait for its batches. They outlive its link.
     struct packet_inbox {
         std::deque<received_packet> packets;
         std::size_t bytes = 0;
+        /// The time at which the packets stop waiting. There is none while the publisher is linked.
+        net::monotonic_time due = net::no_deadline;
     };
 
     // --- protocol
@@ -90,6 +90,9 @@ private:
     void send_packets(net::monotonic_time now, protocol_output& out);
     void deliver_packets(net::monotonic_time now, protocol_output& out);
     void deliver(std::span<const std::byte> packet, protocol_output& out);
+    [[nodiscard]] bool is_linked(const crdt::replica_id& peer) const noexcept;
+    /// True if the peer's confirmation of this version has arrived, and waits for its batches.
+    [[nodiscard]] bool is_confirming(const crdt::replica_id& peer, std::uint64_t version) const noexcept;
     void confirm(const crdt::replica_id& peer, std::uint64_t version) noexcept;
 
     const pubsub_options options_;
@@ -112,7 +115,8 @@ private:
     std::uint64_t published_ = 0;
     std::uint64_t delivered_ = 0;
     std::uint64_t dropped_ = 0;
-    std::uint64_t logged_drops_ = 0;
+    /// True if an outbox has refused a message since the last warning.
+    bool has_unlogged_drop_ = false;
     /// True if the next tick may have something to send or to deliver.
     bool has_work_ = false;
 };

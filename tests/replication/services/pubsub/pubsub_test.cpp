@@ -65,6 +65,49 @@ struct trio : pubsub_lab {
     test_node& three = start({1, 2});
 };
 
+/// A link so slow that a large write takes seconds, while small messages pass it.
+struct slow_pair : pubsub_lab {
+    static constexpr std::size_t large_bytes = 600'000;
+
+    slow_pair() : pubsub_lab(1, slow_network()) { world.run_for(5s); }
+
+    [[nodiscard]] static net::sim::plan slow_network() {
+        net::sim::plan network;
+        network.bytes_per_second = 200'000;
+        network.connection_bytes = 16UL * 1024;
+        return network;
+    }
+
+    /// Writes small objects that cannot be compressed, and then the object "last".
+    void write_much() {
+        std::minstd_rand random(1);
+        for (std::size_t key = 0; key < large_bytes / 1'000; ++key) {
+            std::string noise(1'000, ' ');
+            std::ranges::generate(noise, [&] { return static_cast<char>(random()); });
+            publisher->open<crdt::or_set<std::string>>(std::to_string(key)).update([&](auto set) {
+                set.add(noise);
+            });
+            world.run_for(10us);
+        }
+        publisher->open<crdt::grow_counter>("last").update([](auto count) { count.increment(); });
+    }
+
+    [[nodiscard]] static bool has_last(const test_node& at) {
+        return at->open<crdt::grow_counter>("last")->value() == 1;
+    }
+
+    /// Records the first character of each message, or a "!" if the message has overtaken the writes.
+    [[nodiscard]] subscription listen(const test_node& at) {
+        return at->channels().subscribe("done", [this, &at](const channel_message& got) {
+            seen += has_last(at) ? got.payload.front() : '!';
+        });
+    }
+
+    test_node& publisher = start({});
+    test_node& subscriber = start({1});
+    std::string seen;
+};
+
 /// Makes its node announce what the node of a program without these parts announces.
 struct lacking_parts final : protocol {
     explicit lacking_parts(std::uint64_t bits) : features(bits) {}
@@ -140,6 +183,82 @@ BOOST_FIXTURE_TEST_CASE(a_message_follows_the_earlier_writes_of_its_publisher, t
         world.run_for(300ms);
     }
     BOOST_TEST(seen == "123");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_message_waits_for_writes_that_take_seconds, slow_pair) {
+    const subscription reading = listen(subscriber);
+    world.run_for(1s);
+    write_much();
+    BOOST_TEST(publisher->channels().publish("done", "a") == 1U);
+    world.run_for(2s);
+    BOOST_TEST_REQUIRE(!has_last(subscriber));
+    world.run_for(10s);
+    BOOST_TEST(seen == "a");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_loading_node_gets_messages_and_confirmations_after_its_transfer, slow_pair) {
+    write_much();
+    world.run_for(1min);
+    restart(subscriber);
+    await([this] { return subscriber.is_running(); });
+    const subscription reading = listen(subscriber);
+    await([this] { return publisher->channels().subscribers(topic_kind::channel, "done") == 1; });
+    once_subscribed(subscriber, [this] { seen += has_last(subscriber) ? '+' : '-'; });
+    BOOST_TEST(publisher->channels().publish("done", "a") == 1U);
+    world.run_for(2s);
+    BOOST_TEST_REQUIRE(subscriber->is_loading());
+    await([this] { return !subscriber->is_loading(); });
+    world.run_for(10ms);
+    BOOST_TEST(seen == "a+");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_message_waits_for_the_writes_of_its_nodes_previous_process, slow_pair) {
+    publisher.options.directory = "/data";
+    restart(publisher, net::sim::ending::stopped);
+    world.run_for(20s);
+    const subscription reading = listen(subscriber);
+    partition({1});
+    write_much();
+    world.run_for(2s);
+    restart(publisher);
+    heal();
+    await([this] {
+        return publisher.has_objects() && publisher->channels().subscribers(topic_kind::channel, "done") == 1;
+    });
+    BOOST_TEST_REQUIRE((has_last(publisher) && !has_last(subscriber)));
+    BOOST_TEST(publisher->channels().publish("done", "a") == 1U);
+    world.run_for(20s);
+    BOOST_TEST(seen == "a");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_message_is_dropped_if_its_writes_have_died_with_the_publisher, slow_pair) {
+    const subscription reading = listen(subscriber);
+    world.run_for(1s);
+    write_much();
+    publisher->channels().publish("done", "a");
+    publisher->channels().publish("done", "b");
+    world.run_for(1500ms);
+    world.kill(publisher.machine());
+    world.run_for(10s);
+    BOOST_TEST(seen == "");
+    BOOST_TEST(scrape(*subscriber).value("phoenix_pubsub_dropped_total") == 2);
+    BOOST_TEST(subscriber.has_said("pubsub_options::wait_max"));
+}
+
+BOOST_FIXTURE_TEST_CASE(the_oldest_messages_are_dropped_if_too_many_wait_for_writes, slow_pair) {
+    subscriber.options.pubsub.backlog_bytes_max = 64UL * 1024;
+    restart(subscriber);
+    world.run_for(10s);
+    const subscription reading = listen(subscriber);
+    world.run_for(1s);
+    write_much();
+    for (const char letter : std::string_view("abcde")) {
+        BOOST_TEST(publisher->channels().publish("done", std::string(30'000, letter)) == 1U);
+    }
+    world.run_for(30s);
+    BOOST_TEST(seen == "cde");
+    BOOST_TEST(scrape(*subscriber).value("phoenix_pubsub_dropped_total") == 2);
+    BOOST_TEST(subscriber.has_said("pubsub_options::backlog_bytes_max"));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_confirmed_subscription_misses_nothing, trio) {
