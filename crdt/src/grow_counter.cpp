@@ -10,7 +10,8 @@ namespace phoenix::crdt {
 
 grow_counter grow_counter::increment(const replica_id& here, std::int64_t amount) {
     const std::uint64_t added = detail::unsigned_amount("increment", amount);
-    (void)detail::raised_total("increment", observe(), added);
+    (void)detail::raised_total("increment",
+                               observe().exact.value_or(std::numeric_limits<std::uint64_t>::max()), added);
     return raise(here, 0, added == 0 ? 0 : total(here) + added);
 }
 
@@ -24,10 +25,10 @@ std::uint64_t grow_counter::value() const {
     return static_cast<std::uint64_t>(sum);
 }
 
-std::uint64_t grow_counter::observe() const noexcept {
+detail::observed_count<std::uint64_t> grow_counter::observe() const noexcept {
     constexpr auto highest = std::numeric_limits<std::uint64_t>::max();
     const detail::wide_sum sum = totals_.sum(0);
-    return sum > highest ? highest : static_cast<std::uint64_t>(sum);
+    return {sum > highest ? std::nullopt : std::optional(static_cast<std::uint64_t>(sum))};
 }
 
 void grow_counter::explain(explanation& facts) const {

@@ -19,8 +19,8 @@ std::int64_t pn_counter::value() const {
     return detail::narrowed(totals_.sum(plus) - totals_.sum(minus));
 }
 
-std::int64_t pn_counter::observe() const noexcept {
-    return detail::saturated(totals_.sum(plus) - totals_.sum(minus));
+detail::observed_count<std::int64_t> pn_counter::observe() const noexcept {
+    return detail::observed(totals_.sum(plus) - totals_.sum(minus));
 }
 
 pn_counter pn_counter::apply(const replica_id& here, const operation& what) {

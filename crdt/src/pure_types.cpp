@@ -68,8 +68,8 @@ std::int64_t pure_counter_policy::eval(const log& state) {
     return detail::narrowed(sum_of(state));
 }
 
-std::int64_t pure_counter_policy::observe(const log& state) {
-    return detail::saturated(sum_of(state));
+detail::observed_count<std::int64_t> pure_counter_policy::observe(const log& state) {
+    return detail::observed(sum_of(state));
 }
 
 std::string pure_counter_policy::text(const operation& what) {

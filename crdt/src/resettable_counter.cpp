@@ -106,8 +106,9 @@ std::int64_t resettable_counter_store::value() const {
     return detail::narrowed(exact_value());
 }
 
-std::int64_t resettable_counter_store::observe(const causal_context& /*context*/) const noexcept {
-    return detail::saturated(exact_value());
+detail::observed_count<std::int64_t>
+resettable_counter_store::observe(const causal_context& /*context*/) const noexcept {
+    return detail::observed(exact_value());
 }
 
 bool resettable_counter_store::any_share_counts() const noexcept {

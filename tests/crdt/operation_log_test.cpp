@@ -372,7 +372,7 @@ BOOST_AUTO_TEST_CASE(the_counter_refuses_negative_amounts_and_overflow) {
     (void)least.apply(alice, decrement{most});
     (void)least.apply(bob, decrement{most});
     BOOST_TEST(is_refused(errc::counter_overflow, [&] { (void)least.value(); }));
-    BOOST_TEST(diff_between(pure_counter(), least).after == std::numeric_limits<std::int64_t>::min());
+    BOOST_TEST((diff_between(pure_counter(), least).overflow == count_overflow::begins));
 }
 
 BOOST_AUTO_TEST_CASE(trap_remove_without_context) {

@@ -363,7 +363,7 @@ BOOST_AUTO_TEST_CASE(a_total_beyond_64_bits_is_refused_and_so_is_the_read_of_suc
     BOOST_TEST((counter == before));
     (void)counter.increment(bob, 1);
     BOOST_TEST(is_refused(errc::counter_overflow, [&] { (void)counter.value(); }));
-    BOOST_TEST(diff_between(resettable_counter(), counter).after == most);
+    BOOST_TEST((diff_between(resettable_counter(), counter).overflow == count_overflow::begins));
     (void)counter.decrement(bob, most);
     (void)counter.decrement(bob, 3);
     BOOST_TEST(counter.value() == most - 1);

@@ -79,6 +79,16 @@ std::int64_t narrowed(wide_sum value) {
     return static_cast<std::int64_t>(value);
 }
 
+void throw_count_overflow() {
+    throw_error(errc::counter_overflow,
+                "observe: expected a count within 64 bits, found a larger one: change it "
+                "back, or count in a larger unit");
+}
+
+observed_count<std::int64_t> observed(wide_sum value) noexcept {
+    return {value == saturated(value) ? std::optional(static_cast<std::int64_t>(value)) : std::nullopt};
+}
+
 std::int64_t saturated(wide_sum value) noexcept {
     using limits = std::numeric_limits<std::int64_t>;
     return value < limits::min()   ? limits::min()

@@ -96,6 +96,29 @@ BOOST_FIXTURE_TEST_CASE(a_renewal_that_arrives_after_the_expiry_adds_the_object_
     BOOST_TEST(events_after(100ms) == "added +bob");
 }
 
+BOOST_FIXTURE_TEST_CASE(an_event_marks_a_count_that_does_not_fit, test_cluster) {
+    constexpr std::int64_t huge = 6'000'000'000'000'000'000;
+    for (test_node& each : add_mesh(3)) {
+        each.types = {};
+        each.types.add<counter>();
+    }
+    settle();
+    std::vector<crdt::value_diff<std::int64_t>> events;
+    const subscription watching = at(3)->open<counter>("bytes").on_change(
+        [&](const counter& /*count*/, const auto& event) { events.push_back(event); });
+    for (const std::size_t id : {1, 2}) {
+        at(id)->open<counter>("bytes").update([](auto count) { count.increment(huge); });
+    }
+    world.run_for(1s);
+    BOOST_TEST_REQUIRE(!events.empty());
+    BOOST_TEST((events.back().overflow == crdt::count_overflow::begins));
+    BOOST_TEST((events.back().after == events.back().before && events.back().after <= huge));
+    at(1)->open<counter>("bytes").update([](auto count) { count.decrement(huge); });
+    world.run_for(1s);
+    BOOST_TEST((events.back().overflow == crdt::count_overflow::ends));
+    BOOST_TEST((events.back().before == huge && events.back().after == huge));
+}
+
 BOOST_FIXTURE_TEST_CASE(a_listing_has_each_lasting_object_once_and_in_order_on_any_node, event_lab) {
     put(1, "user:removed").remove();
     put(1, "user:expired").expire_after(0s);

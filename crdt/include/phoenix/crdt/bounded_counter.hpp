@@ -152,7 +152,9 @@ public:
     }
 
     /// See diff.hpp.
-    [[nodiscard]] std::int64_t observe() const noexcept { return detail::saturated(exact_value()); }
+    [[nodiscard]] detail::observed_count<std::int64_t> observe() const noexcept {
+        return detail::observed(exact_value());
+    }
 
     void explain(explanation& facts) const { rights_.explain(facts); }
 

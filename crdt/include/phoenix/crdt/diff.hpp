@@ -16,11 +16,13 @@
 #pragma once
 
 #include <phoenix/config.hpp>
+#include <phoenix/crdt/detail/observed_count.hpp>
 #include <phoenix/crdt/lattice.hpp>
 
 #include <algorithm>
 #include <concepts>
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <string>
 #include <tuple>
@@ -49,13 +51,23 @@ template <class Value>
 
 } // namespace detail
 
+/// The effect of a change on a count that is beyond 64 bits. A change from one such count to another is not visible.
+enum class count_overflow : std::uint8_t {
+    none,   ///< both counts fit
+    begins, ///< the new count does not fit, so `after` repeats `before`
+    ends,   ///< the old count did not fit, so `before` repeats `after`
+};
+
 /// The change of a counter, flag or register. If nothing changed, both members have the default value.
 template <class Value>
 struct value_diff {
     Value before{};
     Value after{};
+    count_overflow overflow = count_overflow::none;
 
-    [[nodiscard]] bool empty() const { return detail::looks_same(before, after); }
+    [[nodiscard]] bool empty() const {
+        return overflow == count_overflow::none && detail::looks_same(before, after);
+    }
 };
 
 /// The change of a set. Both lists are sorted.
@@ -67,7 +79,7 @@ struct set_diff {
     [[nodiscard]] bool empty() const noexcept { return added.empty() && removed.empty(); }
 };
 
-/// The change of a map of values. The lists are sorted by key, and no key is in two of them.
+/// The change of a map of values. The lists are sorted by key, and no key is in two of the first three.
 template <class Key, class Value>
 struct map_diff {
     struct entry {
@@ -85,8 +97,13 @@ struct map_diff {
     /// With the old values.
     std::vector<entry> removed;
     std::vector<change> changed;
+    /// The keys whose count_overflow begins or ends. If it begins, the key is in no other list. If it ends, the key is
+    /// also changed or removed, and its new count, or 0, stands for the old one.
+    std::vector<Key> overflowed = {};
 
-    [[nodiscard]] bool empty() const noexcept { return added.empty() && removed.empty() && changed.empty(); }
+    [[nodiscard]] bool empty() const noexcept {
+        return added.empty() && removed.empty() && changed.empty() && overflowed.empty();
+    }
 };
 
 /// Like map_diff, for a map of sets, maps or structs. The diff of an added key starts from an empty value, and that of
@@ -130,12 +147,40 @@ namespace detail {
 // is noted in the diff as a candidate. Afterwards, a function `finish_*` looks the candidates up again.
 
 template <class Value>
+[[nodiscard]] value_diff<Value> start_value(Value before) {
+    return {std::move(before)};
+}
+
+template <class Count>
+[[nodiscard]] value_diff<Count> start_value(observed_count<Count> before) {
+    return {before.exact.value_or(0), 0, before.exact ? count_overflow::none : count_overflow::ends};
+}
+
+template <class Value>
 void finish_value(value_diff<Value>& changes, Value after) {
     changes.after = std::move(after);
     if (changes.empty()) {
         changes = {};
     }
 }
+
+template <class Count>
+void finish_value(value_diff<Count>& changes, observed_count<Count> after) {
+    if (changes.overflow == count_overflow::ends) {
+        changes = after.exact ? value_diff<Count>{*after.exact, *after.exact, count_overflow::ends}
+                              : value_diff<Count>();
+    } else if (after.exact) {
+        finish_value(changes, *after.exact);
+    } else {
+        changes = {changes.before, changes.before, count_overflow::begins};
+    }
+}
+
+template <class Value>
+inline constexpr bool is_observed_count = false;
+
+template <class Count>
+inline constexpr bool is_observed_count<observed_count<Count>> = true;
 
 template <class Element, class Set>
 void note_element(set_diff<Element>& changes, const Set& before, const Element& element) {
@@ -222,6 +267,9 @@ concept observable = !makes_diffs<T> && requires(const T& state) {
 template <class Value>
 struct diff_of_observed : std::type_identity<value_diff<Value>> {};
 
+template <class Count>
+struct diff_of_observed<observed_count<Count>> : std::type_identity<value_diff<Count>> {};
+
 /// Only standard containers with unique keys have an `insert_return_type`.
 template <class Container>
 concept has_unique_keys = requires { typename Container::insert_return_type; };
@@ -256,6 +304,10 @@ template <class Diff, class Value>
 [[nodiscard]] Diff diff_observed(Value before, Value after) {
     if constexpr (std::same_as<Diff, value_diff<Value>>) {
         return looks_same(before, after) ? Diff() : Diff{std::move(before), std::move(after)};
+    } else if constexpr (is_observed_count<Value>) {
+        Diff changes = detail::start_value(before);
+        detail::finish_value(changes, after);
+        return changes;
     } else if constexpr (requires { typename Value::mapped_type; }) {
         return diff_maps<Diff>(before, after, [](const Value& map, const auto& key) {
             const auto found = map.find(key);

@@ -48,7 +48,7 @@ public:
     }
 
     /// See diff.hpp.
-    [[nodiscard]] std::uint64_t observe() const noexcept;
+    [[nodiscard]] detail::observed_count<std::uint64_t> observe() const noexcept;
 
     void explain(explanation& facts) const;
 };

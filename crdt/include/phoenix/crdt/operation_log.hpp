@@ -48,6 +48,7 @@
 #pragma once
 
 #include <phoenix/crdt/detail/causal_context.hpp>
+#include <phoenix/crdt/detail/observed_count.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/gc.hpp>
@@ -686,10 +687,9 @@ struct pure_counter_policy {
 
     static void fold(folded& sum, const operation& what);
 
-    /// The sum over all replicas. If it does not fit, eval() throws errc::counter_overflow, and observe() returns the
-    /// nearest limit.
+    /// The sum over all replicas. If it does not fit, eval() throws errc::counter_overflow.
     [[nodiscard]] static std::int64_t eval(const log& state);
-    [[nodiscard]] static std::int64_t observe(const log& state);
+    [[nodiscard]] static detail::observed_count<std::int64_t> observe(const log& state);
 
     [[nodiscard]] static std::string text(const operation& what);
 };

@@ -132,7 +132,7 @@ public:
     /// See detail/store_diff.hpp.
     using diff_type = typename detail::diff_of_map<Key, diff<Child>>::type;
 
-    /// Notes present keys as removed, and absent ones as added.
+    /// Notes present keys as removed, or else as overflowed, and absent ones as added.
     [[nodiscard]] diff_type start_diff(const or_map_store& theirs, const detail::diff_scope& scope) const {
         diff_type changes;
         this->inner_.for_each_affected(theirs.inner_, scope.join, [&](const Key& key) {
@@ -140,6 +140,8 @@ public:
             if constexpr (has_nested_diffs) {
                 (detail::is_present(mine) ? changes.removed : changes.added)
                     .push_back({key, detail::start_diff(mine, theirs.store_of(key), scope)});
+            } else if (overflows(mine, scope.context)) {
+                changes.overflowed.push_back(key);
             } else if (auto before = observe_entry(mine, scope.context)) {
                 changes.removed.push_back({key, std::move(*before)});
             } else {
@@ -162,11 +164,27 @@ public:
                     } else if (was_present && !each.diff.empty()) {
                         changes.changed.push_back(std::move(each));
                     }
+                } else if (overflows(mine, context)) {
+                    changes.overflowed.push_back(each.key);
                 } else {
                     detail::add_entry(changes, each.key, was_present ? &each.value : nullptr,
                                       observe_entry(mine, context));
                 }
             }
+        }
+        if constexpr (has_counts) {
+            for (const Key& key : candidates.overflowed) {
+                if (overflows(store_of(key), context)) {
+                    continue;
+                }
+                changes.overflowed.push_back(key);
+                if (const auto count = observe_entry(store_of(key), context)) {
+                    changes.changed.push_back({key, *count, *count});
+                } else {
+                    changes.removed.push_back({key, 0});
+                }
+            }
+            std::sort(changes.overflowed.begin(), changes.overflowed.end(), detail::key_less<Key>());
         }
         detail::sort_by_key(changes);
     }
@@ -181,6 +199,19 @@ public:
 
 private:
     static constexpr bool has_nested_diffs = std::same_as<diff_type, nested_map_diff<Key, diff<Child>>>;
+
+    static constexpr bool has_counts = requires(const Child& store, const causal_context& context) {
+        requires detail::is_observed_count<decltype(detail::unboxed(store).observe(context))>;
+    };
+
+    /// True for a counter whose count does not fit.
+    [[nodiscard]] static bool overflows([[maybe_unused]] const Child& store,
+                                        [[maybe_unused]] const causal_context& context) {
+        if constexpr (has_counts) {
+            return !detail::unboxed(store).observe(context).exact;
+        }
+        return false;
+    }
 
     /// Returns the value that a map_diff has for this store, or std::nullopt if its key is absent.
     [[nodiscard]] static auto observe_entry(const Child& store, const causal_context& context) {

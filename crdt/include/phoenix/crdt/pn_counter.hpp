@@ -61,7 +61,7 @@ public:
     pn_counter apply(const replica_id& here, const operation& what);
 
     /// See diff.hpp.
-    [[nodiscard]] std::int64_t observe() const noexcept;
+    [[nodiscard]] detail::observed_count<std::int64_t> observe() const noexcept;
 
     void explain(explanation& facts) const;
 

@@ -29,6 +29,7 @@
 #include <phoenix/crdt/detail/counter_entry.hpp>
 #include <phoenix/crdt/detail/dot_fun.hpp>
 #include <phoenix/crdt/detail/max_map.hpp>
+#include <phoenix/crdt/detail/observed_count.hpp>
 #include <phoenix/crdt/detail/store_members.hpp>
 #include <phoenix/crdt/detail/wrapped_store.hpp>
 #include <phoenix/crdt/operations.hpp>
@@ -71,7 +72,7 @@ public:
     [[nodiscard]] bool join_register(detail::plain_count& delta, causal_context& context);
 
     /// See detail/store_diff.hpp.
-    [[nodiscard]] std::int64_t observe(const causal_context& context) const noexcept;
+    [[nodiscard]] detail::observed_count<std::int64_t> observe(const causal_context& context) const noexcept;
 
     void explain(explanation& facts, const causal_context& context) const;
 

@@ -8,6 +8,7 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/detail/max_map.hpp>
+#include <phoenix/crdt/detail/observed_count.hpp>
 #include <phoenix/crdt/replica.hpp>
 
 #include <string>
@@ -35,7 +36,10 @@ void write_replica(byte_writer& out, const replica_id& replica, const replica_id
 /// Returns a counter's value for a reader. Throws errc::counter_overflow if it does not fit.
 [[nodiscard]] std::int64_t narrowed(wide_sum value);
 
-/// Returns the nearest value that fits. This is for diffs, which are made during a join, and so must not fail.
+/// Returns a counter's value for a diff.
+[[nodiscard]] observed_count<std::int64_t> observed(wide_sum value) noexcept;
+
+/// Returns the nearest value that fits.
 [[nodiscard]] std::int64_t saturated(wide_sum value) noexcept;
 
 template <std::size_t N, std::size_t Inline>

@@ -42,8 +42,8 @@ template <class Store>
 struct diff_of_store : std::type_identity<void> {};
 
 template <observable_store Store>
-struct diff_of_store<Store>
-    : std::type_identity<value_diff<decltype(std::declval<const Store&>().observe(causal_context()))>> {};
+struct diff_of_store<Store> : std::type_identity<decltype(detail::start_value(
+                                  std::declval<const Store&>().observe(causal_context())))> {};
 
 template <nesting_store Store>
 struct diff_of_store<Store> : std::type_identity<typename Store::diff_type> {};
@@ -70,7 +70,7 @@ template <class Store>
 template <class Store>
 [[nodiscard]] diff<Store> start_diff(const Store& before, const Store& theirs, const diff_scope& scope) {
     if constexpr (observable_store<decltype(unboxed(before))>) {
-        return {unboxed(before).observe(scope.context), {}};
+        return detail::start_value(unboxed(before).observe(scope.context));
     } else {
         return unboxed(before).start_diff(unboxed(theirs), scope);
     }
