@@ -59,6 +59,91 @@ log_cursor log_cursor::read(byte_reader& in) {
 
 namespace detail {
 
+// --- Marks.
+
+constinit thread_local mark_retention* mark_retention::current = nullptr;
+
+void log_marks::join(const log_marks& theirs) {
+    version_vector noticed;
+    const auto keep_valid = [&noticed](const log_marks& from, const log_marks& other) {
+        for (const version_vector::entry each : from.noticed_) {
+            if (from.trimmed_.at(each.replica) >= other.trimmed_.at(each.replica)) {
+                noticed.advance(each.replica, each.counter);
+            }
+        }
+    };
+    keep_valid(*this, theirs);
+    keep_valid(theirs, *this);
+    trimmed_.join(theirs.trimmed_);
+    noticed_ = std::move(noticed);
+}
+
+bool log_marks::leq(const log_marks& theirs) const {
+    return trimmed_.leq(theirs.trimmed_) && std::ranges::all_of(noticed_, [&](version_vector::entry each) {
+               return trimmed_.at(each.replica) < theirs.trimmed_.at(each.replica) ||
+                      each.counter <= theirs.noticed_.at(each.replica);
+           });
+}
+
+log_marks log_marks::collect(const version_vector& stable, const version_vector& needed) {
+    mark_retention* const retention = mark_retention::current;
+    log_marks kept;
+    log_marks delta;
+    for (const version_vector::entry each : trimmed_) {
+        const std::uint64_t before = noticed_.at(each.replica);
+        const bool is_garbage = each.counter <= stable.at(each.replica) && needed.at(each.replica) == 0;
+        const bool has_retention = retention != nullptr && retention->length > 0;
+        if (is_garbage && (before == released || (before == 0 && !has_retention))) {
+            continue;
+        }
+        std::uint64_t noticed = before;
+        if (is_garbage && retention != nullptr && retention->length != mark_retention::forever) {
+            // The next second, since `now` is rounded down.
+            noticed = before != 0 ? before : retention->now + 1;
+            if (const std::uint64_t due = noticed + std::min(retention->length, released - noticed);
+                due <= retention->now) {
+                noticed = released;
+            } else {
+                retention->next_due = std::min(retention->next_due, due);
+            }
+        }
+        const auto add_to = [&](log_marks& target) {
+            target.trimmed_.advance(each.replica, each.counter);
+            target.noticed_.advance(each.replica, noticed);
+        };
+        add_to(kept);
+        if (noticed != before) {
+            add_to(delta);
+        }
+    }
+    *this = std::move(kept);
+    return delta;
+}
+
+void log_marks::write(byte_writer& out, std::size_t entries) const {
+    write_value(out, trimmed_);
+    out.write_varint(noticed_.size() + entries);
+    for (const version_vector::entry each : noticed_) {
+        write_value(out, log_position(0, each.replica));
+        out.write_varint(each.counter);
+    }
+}
+
+log_marks log_marks::read(byte_reader& in) {
+    log_marks made;
+    made.trimmed_ = read_value<version_vector>(in);
+    return made;
+}
+
+void log_marks::read_time(byte_reader& in, const replica_id& writer) {
+    const std::size_t at = in.position();
+    const std::uint64_t time = in.read_varint();
+    if (time == 0 || trimmed_.at(writer) == 0 || noticed_.at(writer) != 0) {
+        byte_reader::fail_at(at, "at most one time for each mark");
+    }
+    noticed_.advance(writer, time);
+}
+
 // --- Links.
 
 const log_chains::chain* log_chains::find(const replica_id& writer) const noexcept {

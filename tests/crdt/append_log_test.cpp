@@ -187,6 +187,44 @@ BOOST_AUTO_TEST_CASE(a_cursor_outlasts_removal_collection_and_a_new_log) {
     BOOST_TEST(read_on(again, cursor) == "de");
 }
 
+BOOST_AUTO_TEST_CASE(a_mark_is_kept_for_its_retention_and_a_copy_follows_without_a_clock) {
+    letters mine;
+    (void)mine.append(alice, 'a');
+    (void)mine.remove_all(alice);
+    letters copy = mine;
+    const auto collect_at = [&](std::uint64_t now) {
+        detail::mark_retention retention{.now = now, .length = 100};
+        {
+            const detail::mark_retention::scope keeping(retention);
+            mine = decode<letters>(encode(mine));
+            copy.join(decode<letters>(encode(mine.collect(mine, alice))));
+        }
+        BOOST_TEST(copy.collect(copy, alice).is_bottom());
+        return retention.next_due;
+    };
+    BOOST_TEST(collect_at(1000) == 1101U);
+    BOOST_TEST(collect_at(1100) == 1101U);
+    BOOST_TEST((mine.since({}).has_gap && copy == mine));
+
+    // A higher mark has its own time, in whichever order the two meet.
+    letters higher;
+    (void)higher.append(alice, 'a');
+    (void)higher.append(alice, 'b');
+    (void)higher.remove_all(alice);
+    const letters lower = mine;
+    BOOST_TEST((lower.leq(higher) && !higher.leq(lower)));
+    mine.join(higher);
+    copy = higher;
+    copy.join(lower);
+    BOOST_TEST((encode(mine) == encode(higher) && encode(copy) == encode(higher)));
+    BOOST_TEST(collect_at(1101) == 1202U);
+
+    BOOST_TEST(collect_at(1202) == detail::mark_retention::forever);
+    BOOST_TEST(copy.is_bottom());
+    (void)collect_at(1202);
+    BOOST_TEST(mine.is_bottom());
+}
+
 BOOST_AUTO_TEST_CASE(a_reader_that_changes_replicas_gets_each_entry_once_or_a_gap) {
     using numbers = append_log<int>;
     for (std::uint64_t seed = 1; seed <= 300; ++seed) {

@@ -18,6 +18,7 @@
 #include <limits>
 #include <string>
 #include <tuple>
+#include <variant>
 
 namespace phoenix::crdt {
 
@@ -84,9 +85,10 @@ template <class T>
     return text;
 }
 
+/// The first two operations of each counter are its increment and its decrement.
 template <class Counter>
 [[nodiscard]] Counter added(const replica_id& writer, std::int64_t amount) {
-    return Counter().apply(writer, typename Counter::operations::increment{amount});
+    return Counter().apply(writer, std::variant_alternative_t<0, typename Counter::operation>{amount});
 }
 
 [[nodiscard]] tallies tallied(const replica_id& writer, const std::string& key) {
@@ -105,7 +107,7 @@ BOOST_AUTO_TEST_CASE_TEMPLATE(a_diff_marks_the_begin_and_the_end_of_an_overflow,
     BOOST_TEST(join_as_text(watched, added<Counter>(carol, 5)) == "");
     BOOST_TEST(text_of(diff_between(Counter(), watched)) == "0>0 begins");
     BOOST_TEST(text_of(diff_between(watched, Counter())) == "0>0 ends");
-    (void)ours.apply(alice, typename Counter::operations::decrement{huge});
+    (void)ours.apply(alice, std::variant_alternative_t<1, typename Counter::operation>{huge});
     BOOST_TEST(join_as_text(watched, ours) == "7000000000000000005>7000000000000000005 ends");
 }
 

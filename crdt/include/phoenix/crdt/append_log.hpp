@@ -12,15 +12,17 @@
 // are missing or lost for good; in a `sequence`, it would wait for its neighbour.
 //
 // trim() removes entries that its replica has seen, and all earlier entries of the same writers. It leaves one number
-// per writer. While the log has entries, collection (gc.hpp) keeps the numbers of their writers, and one for each node,
-// so that since() can report gaps. Appending and joining an entry take O(log n). A copy shares the entries with its
-// source, in chunks of 128, and may be used by another thread. Source: L. Lamport, Time, Clocks, and the Ordering of
-// Events in a Distributed System (1978).
+// per writer, its *mark*, so that since() can report gaps. A node keeps each mark for at least
+// gc.incarnation_retention. After that, collection (gc.hpp) keeps only the marks of the writers that have entries, and
+// one for each node, and none in an empty log. Appending and joining an entry take O(log n). A copy shares the entries
+// with its source, in chunks of 128, and may be used by another thread. Source: L. Lamport, Time, Clocks, and the
+// Ordering of Events in a Distributed System (1978).
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/detail/checked_iterator.hpp>
 #include <phoenix/crdt/detail/log_store.hpp>
+#include <phoenix/crdt/detail/mark_retention.hpp>
 #include <phoenix/crdt/detail/splice_builder.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
 #include <phoenix/crdt/detail/value_limit.hpp>
@@ -225,6 +227,39 @@ private:
 /// The Lamport time of an entry, from 1 on, and its writer.
 using log_position = std::pair<std::uint64_t, replica_id>;
 
+/// For each writer, the time up to which its entries are removed.
+class log_marks {
+public:
+    [[nodiscard]] const version_vector& trimmed() const noexcept { return trimmed_; }
+
+    /// Precondition: the writer has no mark yet, or one from this function.
+    void advance(const replica_id& writer, std::uint64_t time) { trimmed_.advance(writer, time); }
+
+    void join(const log_marks& theirs);
+    [[nodiscard]] bool leq(const log_marks& theirs) const;
+
+    /// Drops the marks that `stable` has and `needed` lacks, as far as the mark_retention allows. Returns the delta.
+    [[nodiscard]] log_marks collect(const version_vector& stable, const version_vector& needed);
+
+    [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const { return meter(trimmed_) + meter(noticed_); }
+
+    /// Writes the marks, and the count with which the log's `entries` begin. The times of a mark_retention are counted
+    /// and written like entries at the Lamport time 0, which no entry has. So a log without them keeps its encoding.
+    void write(byte_writer& out, std::size_t entries) const;
+    /// Reads the marks, but none of those times.
+    [[nodiscard]] static log_marks read(byte_reader& in);
+    /// Reads the rest of an entry at the Lamport time 0.
+    void read_time(byte_reader& in, const replica_id& writer);
+
+private:
+    static constexpr std::uint64_t released = mark_retention::forever;
+
+    version_vector trimmed_;
+    /// The time at which a collection has noticed a mark, or `released`. It belongs to the present number in
+    /// `trimmed_`, so a higher number replaces it. Most marks have none.
+    version_vector noticed_;
+};
+
 /// The entries of a log by writer. Each is linked to the time of its writer's previous entry, or to 0 if the writer
 /// knew of none. Times have holes, so only the links show whether an earlier entry is still to come.
 class log_chains {
@@ -245,7 +280,7 @@ public:
     /// Returns the latest entry of each writer up to which the cursor has seen all.
     [[nodiscard]] version_vector seen_by(const log_cursor& cursor) const;
 
-    /// Returns the numbers of `trimmed` that outlast a collection.
+    /// Returns the numbers of `trimmed` that outlast a collection at any age.
     [[nodiscard]] version_vector evidence_in(const version_vector& trimmed) const;
 
     [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const;
@@ -272,6 +307,7 @@ template <std::copyable Entry>
 class append_log {
 public:
     static constexpr bool keeps_values = true;
+    static constexpr bool has_marks = true;
 
     using value_type = Entry;
     using nested_store = detail::log_store<Entry>;
@@ -282,9 +318,8 @@ public:
     struct page {
         /// In the order of the log.
         std::vector<Entry> entries = {};
-        /// True if entries were trimmed, were removed or have expired before the cursor saw them. False does not prove
-        /// that the reader has missed nothing: to bound the state, collection drops all traces of a log that is empty,
-        /// and those of a node's earlier processes. If no entry may be lost, trim only by the reader's cursor.
+        /// True if entries were trimmed, were removed or have expired before the cursor saw them. A node remembers that
+        /// for gc.incarnation_retention, 30 days by default.
         bool has_gap = false;
         /// The cursor of the next call.
         log_cursor next = {};
@@ -314,7 +349,7 @@ public:
         append_log delta;
         auto oldest = entries_.begin();
         for (std::size_t left = size(); left > kept; --left, ++oldest) {
-            delta.trimmed_.advance(oldest->first.second, oldest->first.first);
+            delta.marks_.advance(oldest->first.second, oldest->first.first);
         }
         join(delta);
         return delta;
@@ -324,7 +359,9 @@ public:
     /// of their writer, until the reader has passed that one.
     append_log trim(const log_cursor& seen) {
         append_log delta;
-        delta.trimmed_ = chains_.seen_by(seen);
+        for (const version_vector::entry each : chains_.seen_by(seen)) {
+            delta.marks_.advance(each.replica, each.counter);
+        }
         join(delta);
         return delta;
     }
@@ -337,12 +374,11 @@ public:
     }
 
     /// Returns the first `limit` entries that a cursor of this log has not seen, wherever they stand. A reader that
-    /// goes on with `next` gets no entry twice, and misses only trimmed ones. These are a gap, unless collection has
-    /// dropped their last trace. That happens if the log was empty, and for a node's earlier processes that have no
-    /// entries left. Takes O(log n) for each entry that it returns and for each writer, and copies the cursor.
+    /// goes on with `next` gets no entry twice, and misses only trimmed ones. These are a gap. Takes O(log n) for each
+    /// entry that it returns and for each writer, and copies the cursor.
     [[nodiscard]] page since(const log_cursor& cursor, std::size_t limit = 1000) const {
         page found{.next = cursor};
-        found.has_gap = detail::log_chains::pass_trimmed(found.next, trimmed_);
+        found.has_gap = detail::log_chains::pass_trimmed(found.next, trimmed());
         for (const position& where : chains_.pass_unseen(found.next, limit)) {
             found.entries.push_back(entries_.find(where)->second);
         }
@@ -364,23 +400,21 @@ public:
 
     [[nodiscard]] bool is_removed() const noexcept { return empty(); }
 
-    [[nodiscard]] bool has_garbage() const { return chains_.evidence_in(trimmed_).size() < trimmed_.size(); }
+    [[nodiscard]] bool has_garbage() const {
+        return chains_.evidence_in(trimmed()).size() < trimmed().size();
+    }
 
-    void collect(const append_log& stable, const replica_id& /*here*/) {
-        version_vector later = chains_.evidence_in(trimmed_);
-        for (const version_vector::entry each : trimmed_) {
-            if (each.counter > stable.trimmed_.at(each.replica)) {
-                later.advance(each.replica, each.counter);
-            }
-        }
-        trimmed_ = std::move(later);
+    append_log collect(const append_log& stable, const replica_id& /*here*/) {
+        append_log delta;
+        delta.marks_ = marks_.collect(stable.trimmed(), chains_.evidence_in(trimmed()));
+        return delta;
     }
 
     [[nodiscard]] bool is_large(slice_purpose /*purpose*/) const { return size() > unsliced_entries_max; }
 
     [[nodiscard]] append_log slice(slice_cursor& cursor) const {
         append_log part;
-        part.trimmed_ = trimmed_;
+        part.marks_ = marks_;
         cursor.is_done = true;
         if (cursor.purpose == slice_purpose::collect || empty()) {
             return part;
@@ -407,7 +441,7 @@ public:
     /// Finds the index of a new entry by counting the entries that follow it.
     [[nodiscard]] list_diff<Entry> join_and_diff(const append_log& delta) {
         detail::splice_builder<Entry> splices;
-        const std::uint64_t until = delta.trimmed_.leq(trimmed_) ? 0 : delta.latest_trimmed();
+        const std::uint64_t until = delta.trimmed().leq(trimmed()) ? 0 : delta.latest_trimmed();
         std::size_t index = 0;
         for (auto each = entries_.begin(); each != entries_.end() && each->first.first <= until;
              ++each, ++index) {
@@ -450,8 +484,8 @@ public:
     // --- The requirements of delta_crdt (lattice.hpp).
 
     void join(const append_log& theirs) {
-        if (!theirs.trimmed_.leq(trimmed_)) {
-            trimmed_.join(theirs.trimmed_);
+        if (!theirs.marks_.leq(marks_)) {
+            marks_.join(theirs.marks_);
             drop_trimmed(theirs.latest_trimmed());
         }
         for (const auto& [where, entry] : theirs.entries_) {
@@ -462,15 +496,15 @@ public:
     }
 
     [[nodiscard]] bool leq(const append_log& theirs) const {
-        return trimmed_.leq(theirs.trimmed_) && std::ranges::all_of(entries_, [&](const auto& each) {
+        return marks_.leq(theirs.marks_) && std::ranges::all_of(entries_, [&](const auto& each) {
                    return theirs.covers(*this, each.first, each.second);
                });
     }
 
-    [[nodiscard]] bool is_bottom() const noexcept { return entries_.empty() && trimmed_.empty(); }
+    [[nodiscard]] bool is_bottom() const noexcept { return entries_.empty() && trimmed().empty(); }
 
     [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
-        return meter(trimmed_) + meter(chains_) + entries_.size() * sizeof(*entries_.begin()) +
+        return meter(marks_) + meter(chains_) + entries_.size() * sizeof(*entries_.begin()) +
                meter.elements(entries_);
     }
 
@@ -479,25 +513,25 @@ public:
     }
 
     void write(byte_writer& out) const {
-        write_value(out, trimmed_);
-        write_content(out);
+        marks_.write(out, size());
+        write_entries(out);
     }
 
     void write_content(byte_writer& out) const {
         out.write_varint(size());
-        for (const auto& [where, entry] : entries_) {
-            write_value(out, where);
-            out.write_varint(where.first - chains_.previous(where));
-            write_value(out, entry);
-        }
+        write_entries(out);
     }
 
     [[nodiscard]] static append_log read(byte_reader& in) {
         append_log made;
-        made.trimmed_ = read_value<version_vector>(in);
+        made.marks_ = detail::log_marks::read(in);
         for (std::size_t left = in.read_count(3, "entries"); left > 0; --left) {
             const std::size_t at = in.position();
             const auto where = read_value<position>(in);
+            if (where.first == 0 && made.empty()) {
+                made.marks_.read_time(in, where.second);
+                continue;
+            }
             if (made.is_trimmed(where)) {
                 byte_reader::fail_at(at, "entries that are later than the trimmed ones");
             }
@@ -557,8 +591,18 @@ private:
         return {iterator(at), iterator(entries_.end()), left, revision_};
     }
 
+    [[nodiscard]] const version_vector& trimmed() const noexcept { return marks_.trimmed(); }
+
+    void write_entries(byte_writer& out) const {
+        for (const auto& [where, entry] : entries_) {
+            write_value(out, where);
+            out.write_varint(where.first - chains_.previous(where));
+            write_value(out, entry);
+        }
+    }
+
     [[nodiscard]] bool is_trimmed(const position& where) const noexcept {
-        return where.first <= trimmed_.at(where.second);
+        return where.first <= trimmed().at(where.second);
     }
 
     append_log append_slot(const replica_id& here, value_slot<Entry> entry) {
@@ -566,10 +610,10 @@ private:
         const position next{next_time(here), here};
         append_log delta;
         std::uint64_t previous = chains_.latest(here);
-        if (previous == 0 && trimmed_.at(here) > 0) {
+        if (previous == 0 && trimmed().at(here) > 0) {
             // Other replicas may have collected this number. Their readers would wait for that entry, and see no gap.
-            previous = trimmed_.at(here);
-            delta.trimmed_.advance(here, previous);
+            previous = trimmed().at(here);
+            delta.marks_.advance(here, previous);
         }
         delta.put(next, previous, entry);
         put(next, previous, std::move(entry));
@@ -602,7 +646,7 @@ private:
 
     [[nodiscard]] std::uint64_t latest_trimmed() const noexcept {
         std::uint64_t latest = 0;
-        for (const version_vector::entry each : trimmed_) {
+        for (const version_vector::entry each : trimmed()) {
             latest = std::max(latest, each.counter);
         }
         return latest;
@@ -634,11 +678,10 @@ private:
         revision_.advance();
         entries_.erase_if([&](const position& where) { return where.first <= until; },
                           [&](const position& where) { return is_trimmed(where); });
-        chains_.drop(trimmed_);
+        chains_.drop(trimmed());
     }
 
-    /// For each writer, the time up to which its entries are removed.
-    version_vector trimmed_;
+    detail::log_marks marks_;
     /// Contains no trimmed entry.
     table entries_;
     /// Has the same positions as `entries_`.

@@ -267,7 +267,7 @@ private:
 
     template <class To, class From>
     void fill(append_log<To>& to, const append_log<From>& from) const {
-        to.trimmed_ = from.trimmed_;
+        to.marks_ = from.marks_;
         to.chains_ = from.chains_;
         for (const auto& [position, entry] : from.entries_) {
             to.entries_.assign(position, make<value_slot<To>>(entry));

@@ -18,6 +18,7 @@
 
 #include <phoenix/crdt/detail/assign_in_place.hpp>
 #include <phoenix/crdt/detail/deadlines.hpp>
+#include <phoenix/crdt/detail/mark_retention.hpp>
 #include <phoenix/crdt/detail/masks.hpp>
 #include <phoenix/crdt/detail/plain_form.hpp>
 #include <phoenix/crdt/detail/writer_facts.hpp>
@@ -101,6 +102,7 @@ public:
     using plain_form = detail::plain_expiring<T>;
 
     static constexpr bool has_tombstones = keeps_tombstones<T>;
+    static constexpr bool has_marks = detail::keeps_marks<T>;
     static constexpr bool forgets_alone = crdt::forgets_alone<T>;
     static constexpr std::uint64_t never = detail::no_expiry;
 

@@ -28,6 +28,7 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/detail/field.hpp>
+#include <phoenix/crdt/detail/mark_retention.hpp>
 #include <phoenix/crdt/detail/masks.hpp>
 #include <phoenix/crdt/detail/opaque_fields.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
@@ -97,6 +98,7 @@ struct record_types<std::tuple<Field...>> {
     static constexpr std::size_t size = sizeof...(Field);
     static constexpr bool are_removable = (... && removable<typename Field::member_type>);
     static constexpr bool any_keeps_tombstones = (... || keeps_tombstones<typename Field::member_type>);
+    static constexpr bool any_keeps_marks = (... || keeps_marks<typename Field::member_type>);
     static constexpr bool are_tidyable = are_removable && (... || tidyable<typename Field::member_type>);
     static constexpr bool are_foldable = are_removable && (... || foldable<typename Field::member_type>);
     static constexpr bool any_keeps_rights = (... || keeps_rights<typename Field::member_type>);
@@ -112,6 +114,7 @@ public:
     class editor;
 
     static constexpr bool has_tombstones = types::any_keeps_tombstones;
+    static constexpr bool has_marks = types::are_removable && types::any_keeps_marks;
 
     using digest_type = typename types::digest;
 

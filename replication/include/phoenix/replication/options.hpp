@@ -204,7 +204,8 @@ struct retention_options {
     /// node_options::memory_max or, without that limit, for the size of the live data, but at least 64 MiB.
     std::size_t pinned_bytes_max = 0;
     /// The time for which the cluster still accepts copied directories and causal tokens of an incarnation that has
-    /// ended. It covers up to 256 incarnations of this node. The latest 64 are accepted at any age.
+    /// ended. It covers up to 256 incarnations of this node. The latest 64 are accepted at any age. An append_log
+    /// reports a gap for this long, so an empty one keeps a little memory until then.
     net::nanoseconds incarnation_retention = std::chrono::days(30);
 };
 

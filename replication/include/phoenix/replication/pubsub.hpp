@@ -6,7 +6,8 @@
 //   other.channels().publish("news", "tea is ready");
 //
 // A message arrives at most once, in the order of its publishing node, and never before that node's earlier writes to
-// ordinary objects. Nothing is stored or repeated: see docs/guides/messages.md. Use this class only on the loop's thread.
+// ordinary objects. Nothing is stored or repeated: see docs/guides/messages.md. Use this class only on the loop's
+// thread.
 #pragma once
 
 #include <phoenix/net/task.hpp>

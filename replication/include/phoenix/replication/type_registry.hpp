@@ -20,6 +20,7 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/convert.hpp>
+#include <phoenix/crdt/detail/mark_retention.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/replication/detail/advice.hpp>
 #include <phoenix/replication/detail/json.hpp>
@@ -80,6 +81,7 @@ public:
         bool keeps_rights;
         bool is_expirable;
         bool keeps_tombstones;
+        bool keeps_marks;
         bool needs_closings;
         std::string (*shape)();
         unpacked_object* (*create)(const object_type& type, std::string_view key);
@@ -119,6 +121,9 @@ public:
     [[nodiscard]] bool is_expirable() const noexcept { return traits_.is_expirable; }
 
     [[nodiscard]] bool keeps_tombstones() const noexcept { return traits_.keeps_tombstones; }
+
+    /// True if the type is, or has, a log.
+    [[nodiscard]] bool keeps_marks() const noexcept { return traits_.keeps_marks; }
 
     /// True if the type has garbage, and does not forget alone (crdt/gc.hpp).
     [[nodiscard]] bool needs_closings() const noexcept { return traits_.needs_closings; }
@@ -237,6 +242,7 @@ object_type::traits compiled_type<T>::traits() {
             .keeps_rights = crdt::keeps_rights<state>,
             .is_expirable = expirable<state>,
             .keeps_tombstones = crdt::keeps_tombstones<state>,
+            .keeps_marks = crdt::detail::keeps_marks<state>,
             .needs_closings = crdt::collectable<state> && !crdt::forgets_alone<state>,
             .shape = [] { return detail::shape_of<content>(); },
             .create = typed_object<state>::create,

@@ -7,6 +7,7 @@
 #include "agents/cache/cache_service.hpp"
 #include "agents/fields/field_cell.hpp"
 #include "agents/fields/local_backend.hpp"
+#include "agents/fields/raft_backend.hpp"
 
 #include <algorithm>
 #include <iterator>
@@ -126,7 +127,9 @@ net::task<> agent_search::find_in_group(const field_definition* field) {
             throw refusal(options.level->is_local() ? page.error : errc::level_not_met, page.reason);
         }
         for (const raft::kv::item& each : page.value.items) {
-            offer(each.key);
+            if (!field->cells->keeps_marks() || !decode_agreed(each.value).has_only_marks) {
+                offer(each.key);
+            }
         }
         after = page.value.next;
         co_await net::next_turn();

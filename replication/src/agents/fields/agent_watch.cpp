@@ -136,8 +136,9 @@ void agent_watch::follow_commits(std::size_t index) {
                 continue;
             }
             const bool is_gone = each.kind == change_kind::removed || each.kind == change_kind::expired;
+            const agreed_field field = is_gone ? agreed_field() : decode_agreed(each.value);
             report(index, each.key,
-                   is_gone ? absent : fingerprint_of_bytes(view_of(decode_agreed(each.value).state)),
+                   is_gone || field.has_only_marks ? absent : fingerprint_of_bytes(view_of(field.state)),
                    each.kind == change_kind::expired);
         }
     };

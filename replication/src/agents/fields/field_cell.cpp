@@ -169,7 +169,8 @@ net::task<> field_cell::until_node_loaded(field_context* context, net::monotonic
 
 field_source field_cell::stored_value() const {
     const stored_object* const stored = object();
-    if (stored == nullptr || !has_value()) {
+    // The readers of an empty log need its marks.
+    if (stored == nullptr || !(has_value() || (summary_.is_empty && field_.cells->keeps_marks()))) {
         return {{tier::crdt}};
     }
     return {{tier::crdt, false, revision_}, stored};

@@ -79,6 +79,8 @@ struct field_context {
     /// The feed of `store`. Its rounds deliver the events of all fields.
     change_feed& changes;
     bool has_disk = false;
+    /// The time for which the group keeps the marks of an empty log.
+    net::nanoseconds mark_retention{};
     /// Null until the service is attached.
     const format_catalog* formats = nullptr;
     /// Owns the work that several calls share, or that no call awaits. Null unless the service is running.

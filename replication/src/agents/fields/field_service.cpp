@@ -83,12 +83,21 @@ constexpr std::size_t agent_id_bytes_max = 256;
 } // namespace
 
 field_service::field_service(net::loop& owner, object_store& store, change_feed& changes,
-                             raft::raft_service& groups, schema declared, const cache_options& cache,
-                             bool has_disk)
-    : schema_(std::move(declared)), group_(groups.open("phoenix.fields", *agreed_)), cache_(owner, cache),
-      announcements_(describe(schema_)), conflict_server_(*this),
-      context_{owner,  *this,          store,   schema_, raft::kv(group_, agreed_), *agreed_, group_,
-               cache_, announcements_, changes, has_disk} {
+                             raft::raft_service& groups, schema declared, const node_options& options)
+    : schema_(std::move(declared)), group_(groups.open("phoenix.fields", *agreed_)),
+      cache_(owner, options.cache), announcements_(describe(schema_)), conflict_server_(*this),
+      context_{owner,
+               *this,
+               store,
+               schema_,
+               raft::kv(group_, agreed_),
+               *agreed_,
+               group_,
+               cache_,
+               announcements_,
+               changes,
+               !options.directory.empty(),
+               options.gc.incarnation_retention} {
     context_.open = std::bind_front(&field_service::open_key, this);
     cache_.set_observer(*this);
     const std::size_t voters = groups.options().bootstrap_expect != 0 ? groups.options().voters_max : 0;

@@ -33,7 +33,7 @@ class field_service : public service,
 public:
     /// Opens the fields' group in `groups`. `store`, `changes` and `groups` are those of the node.
     field_service(net::loop& owner, object_store& store, change_feed& changes, raft::raft_service& groups,
-                  schema declared, const cache_options& cache, bool has_disk);
+                  schema declared, const node_options& options);
     ~field_service() override;
 
     /// Says how to have a keyspace of fields opened again. Returns an empty string for any other keyspace.

@@ -42,8 +42,10 @@ void local_backend::remove(field_operation& removal) {
 
 void local_backend::start_anew() noexcept {
     deadline_ = net::no_deadline;
-    // An emptied state numbers its writes from 1 again. The cursor of a log would take them for those that it has seen.
-    writer_.incarnation = context_.next_writer();
+    // An emptied state numbers its writes from 1 again. A log goes on after its mark, and must not gain one each time.
+    if (!field_.cells->keeps_marks()) {
+        writer_.incarnation = context_.next_writer();
+    }
 }
 
 net::task<result<bool>> local_backend::expire_after(std::optional<std::chrono::microseconds> time,

@@ -148,18 +148,47 @@ crdt::timestamp raft_backend::stamp() {
     return stamp_;
 }
 
+void raft_backend::clear(draft& target, encoded_view state, std::uint64_t writer) const {
+    const encoded_state marks = field_.cells->marks_in(state);
+    if (marks.empty() || context_.mark_retention == net::nanoseconds(0)) {
+        target = {{}, expiry::never(), true};
+        return;
+    }
+    agreed_field next{.type = context_.store.version_of(*field_.stored),
+                      .stamp = std::max(target.field.stamp, stamp_),
+                      .writer = writer,
+                      .has_only_marks = true};
+    next.state = next.type == field_.stored->id() ? encoded_value(text_of(marks))
+                                                  : field_.values.conversion->down_exactly(text_of(marks));
+    // Further trims of an empty log must not prolong its marks.
+    if (next.type != target.field.type || next.state != target.field.state) {
+        target = {std::move(next), expiry::after(context_.mark_retention), true};
+    }
+}
+
+void raft_backend::clear(draft& target) const {
+    const std::uint64_t type = target.field.type;
+    const bool is_readable = type == field_.stored->id() ||
+                             (type == field_.stored->previous_id() && type != 0 && field_.values.conversion);
+    const encoded_value state =
+        field_.cells->keeps_marks() && is_readable ? latest_state(target.field) : encoded_value();
+    clear(target, view_of(state), target.field.writer);
+}
+
 void raft_backend::apply(field_operation& change, draft& target) {
+    if (change.is_removal()) {
+        return clear(target);
+    }
     const agreed_field& before = target.field;
     stamp_ = before.stamp;
     agreed_field next{.type = context_.store.version_of(*field_.stored),
                       .writer = before.state.empty() ? context_.next_writer() : before.writer,
                       .times = before.times,
                       .is_deadline_chosen = before.is_deadline_chosen};
-    const encoded_value present = change.is_removal() ? encoded_value() : latest_state(before);
+    const encoded_value present = latest_state(before);
     const encoded_state state = change.apply_to_raft(view_of(present), {0, next.writer});
     if (field_.cells->is_empty(state)) {
-        target = {{}, expiry::never(), true};
-        return;
+        return clear(target, state, next.writer);
     }
     next.state = next.type == field_.stored->id() ? encoded_value(text_of(state))
                                                   : field_.values.conversion->down_exactly(text_of(state));
@@ -208,10 +237,10 @@ net::task<result<bool>> raft_backend::expire_after(std::optional<std::chrono::mi
     const expiry ends = time ? expiry::after(*time) : expiry::never();
     bool exists = false;
     const step work = [&](draft& target) {
-        exists = !target.field.state.empty();
+        exists = !target.field.state.empty() && !target.field.has_only_marks;
         if (exists && ends.lifetime().count() == 0) {
             // A later update of the same commit must begin with an empty field, and not inherit this deadline.
-            target = {{}, expiry::never(), true};
+            clear(target);
         } else if (exists) {
             target.field.is_deadline_chosen = target.is_changed = true;
             target.ends = ends;

@@ -27,7 +27,7 @@ namespace phoenix::replication::agents::detail {
 struct agreed_field {
     static constexpr bool is_memberwise = true;
 
-    /// The id of the state's type, and the encoded state. Readers see something in it.
+    /// The id of the state's type, and the encoded state. Readers see something in it, unless `has_only_marks`.
     std::uint64_t type = 0;
     std::string state = {};
     /// The latest timestamp that a writer has used for the field.
@@ -38,6 +38,8 @@ struct agreed_field {
     crdt::version_vector times = {};
     /// True after expire_after(). An update keeps such a deadline, but not one from the TTL of an earlier release.
     bool is_deadline_chosen = false;
+    /// True for an empty log, which counts as absent. It stays for a while, so that its readers learn of a gap.
+    bool has_only_marks = false;
 };
 
 /// Returns a field of the type 0 if the value is malformed.
@@ -99,6 +101,10 @@ private:
     /// True if a commit meets this level.
     [[nodiscard]] bool meets(const consistency_level& wanted) const noexcept;
     void apply(field_operation& change, draft& target);
+    /// Empties the field. If `state`, which `writer` has written, has the marks of a log, those stay.
+    void clear(draft& target, encoded_view state, std::uint64_t writer) const;
+    /// Like the function above, for the draft's own state, which may be of any type.
+    void clear(draft& target) const;
     [[nodiscard]] net::task<result<>> commit_operation(field_operation* change, field_call call);
     /// Waits until a step is committed. Its exceptions propagate.
     [[nodiscard]] net::task<result<raft::operation_id>> submit(step work, field_call call);

@@ -50,7 +50,7 @@ public:
     hosted_agents(net::loop& owner, node& host, change_feed& changes, raft::raft_service& groups,
                   const agents::schema& declared)
         : field_service(owner, detail::node_access::objects(host), changes, groups, declared,
-                        host.admin().options().cache, !host.admin().options().directory.empty()),
+                        host.admin().options()),
           node_(host) {
         place_fields(host.admin().options().field_shards, std::bind_front(&node::open_keyspace, &host));
     }

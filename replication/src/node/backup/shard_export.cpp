@@ -74,13 +74,15 @@ void shard_export::fill_chunk(const object_store& objects) {
     returned_ = 0;
     crdt::byte_writer state;
     for (std::size_t visits = 0; visits < export_visits_max && chunk_.size() < export_chunk_bytes; ++visits) {
-        index_ = objects.table().find_present(index_);
+        index_ = objects.table().find_changed(index_, 0);
         if (index_ >= end_) {
             return;
         }
         const stored_object& object = objects.at(index_);
         // An object whose slices have begun goes on even if it is removed, so that they end with the removal.
-        if (!slices_ && (object.is_removed() || object.is_expired(objects.wall_time()))) {
+        // An empty log is saved for its marks.
+        if (!slices_ && !object.type().keeps_marks() &&
+            (object.is_removed() || object.is_expired(objects.wall_time()))) {
             ++index_;
             continue;
         }

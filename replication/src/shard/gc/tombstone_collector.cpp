@@ -1,6 +1,7 @@
 #include "shard/gc/tombstone_collector.hpp"
 
 #include <phoenix/config.hpp>
+#include <phoenix/crdt/detail/mark_retention.hpp>
 #include <phoenix/replication/detail/scope_exit.hpp>
 
 #include "shard/gc/despite_full_disk.hpp"
@@ -23,6 +24,8 @@ constexpr net::nanoseconds pause_per_byte = std::chrono::nanoseconds(500);
 constexpr int search_hurry = 25;
 
 constexpr int revisit_intervals_max = 30;
+/// The most visits to all objects for the marks of logs, within one retention_options::incarnation_retention.
+constexpr int mark_visits_max = 32;
 
 /// glibc merges small free blocks only at the next large allocation, however many they are. This function makes one.
 void merge_free_blocks() noexcept {
@@ -234,11 +237,11 @@ net::task<> tombstone_collector::erase_removed_objects(collection& round) {
         if (visits(object) && round.first_change < object.changed() &&
             object.changed() <= round.last_change) {
             owed -= owed > 0 ? 1U : 0U;
-            if (free_tombstones(round, index)) {
+            if (const freed result = free_tombstones(round, index); result == freed::object) {
                 ++collected_objects_;
             } else {
                 tidy(index);
-                has_left_any = true;
+                has_left_any = has_left_any || result == freed::some;
             }
         }
         if (procedure_.spend() && owed == 0) {
@@ -258,15 +261,28 @@ net::task<> tombstone_collector::erase_removed_objects(collection& round) {
     }
 }
 
-bool tombstone_collector::free_tombstones(const collection& round, std::size_t index,
-                                          const crdt::byte_source& copy) {
+tombstone_collector::freed tombstone_collector::free_tombstones(const collection& round, std::size_t index,
+                                                                const crdt::byte_source& copy) {
     PHOENIX_ASSERT(!copy.empty() || objects_.at(index).changed() <= round.last_change,
                    "a tombstone is older than its proof", index, round.last_change);
     PHOENIX_ASSERT(has_no_copy_under_way(), "no older copy of the object can arrive", index);
     if (closings_ == nullptr) {
-        return objects_.forget(index, round.mark.dots, copy);
+        return objects_.forget(index, round.mark.dots, copy) ? freed::object : freed::some;
     }
-    return despite_full_disk(objects_, [&] { return objects_.collect(index, copy); });
+    const auto length = std::chrono::ceil<std::chrono::seconds>(
+        std::min<net::nanoseconds>(options_.incarnation_retention, std::chrono::years(100)));
+    crdt::detail::mark_retention retention{.now = objects_.wall_time() / 1'000'000,
+                                           .length = static_cast<std::uint64_t>(length.count())};
+    const crdt::detail::mark_retention::scope keeping(retention);
+    if (despite_full_disk(objects_, [&] { return objects_.collect(index, copy); })) {
+        return freed::object;
+    }
+    if (retention.next_due == crdt::detail::mark_retention::forever) {
+        return freed::some;
+    }
+    const std::chrono::seconds left(std::min(retention.next_due - retention.now, retention.length + 1));
+    marks_due_ = std::min(marks_due_, net::later(procedure_.now(), left + length / mark_visits_max));
+    return freed::all_but_marks;
 }
 
 void tombstone_collector::tidy(std::size_t index) {
@@ -287,6 +303,12 @@ net::task<> tombstone_collector::until_due() {
             search_.searched =
                 std::min(search_.searched, std::exchange(left_, std::nullopt)->first_change - 1);
         }
+        if (marks_due_ <= procedure_.now()) {
+            marks_due_ = net::no_deadline;
+            search_.searched = 0;
+            search_.next = no_index;
+            removals_.revisit_due = procedure_.now();
+        }
         if (has_unplanned_search()) {
             search_.needed_since = procedure_.now();
         }
@@ -300,7 +322,7 @@ net::task<> tombstone_collector::until_due() {
         };
         const net::monotonic_time deadline =
             left_ && left_->due > procedure_.now() ? std::min(due, left_->due) : due;
-        co_await procedure_.until(has_news, deadline);
+        co_await procedure_.until(has_news, std::min(deadline, marks_due_));
     }
 }
 

@@ -10,6 +10,7 @@
 //
 // Neither frees anything during a transfer, a repair or a snapshot, each of which may carry an older state of some
 // object. An object is erased once nothing is left of it, and its subscribers have heard of the removal.
+// A log keeps its marks for longer (crdt/detail/mark_retention.hpp), and is left alone until they are due.
 //
 // collect() goes through these rules in order. The rest of the class decides only when to collect. Not thread-safe.
 #pragma once
@@ -135,8 +136,10 @@ private:
     [[nodiscard]] net::task<> free_inside_objects(collection& round);
     [[nodiscard]] net::task<> erase_removed_objects(collection& round);
 
+    enum class freed : std::uint8_t { object, all_but_marks, some };
+
     /// Calls object_store::collect() or forget(), which cannot be undone.
-    bool free_tombstones(const collection& round, std::size_t index, const crdt::byte_source& copy = {});
+    freed free_tombstones(const collection& round, std::size_t index, const crdt::byte_source& copy = {});
     void tidy(std::size_t index);
 
     [[nodiscard]] net::task<> yield_while_freeing();
@@ -164,6 +167,8 @@ private:
     search_plan search_;
     std::optional<leftovers> left_;
     removal_plan removals_;
+    /// The time at which all objects are visited again, since logs can release marks.
+    net::monotonic_time marks_due_ = net::no_deadline;
 
     /// For the status; null between collections.
     const collection* current_ = nullptr;

@@ -136,9 +136,10 @@ BOOST_AUTO_TEST_CASE(memory_and_transfers_stop_growing_under_churn_and_restarts)
     for (test_node& each : here.add_mesh(3)) {
         node_options& options = each.options;
         options.tuning.gc.search_interval = 1s;
+        // A log keeps a mark for each process within the retention, so that must end before the third quarter does.
+        options.gc.incarnation_retention = is_long ? 40min : 0min;
         if (!is_long) {
             options.tuning.gc.incarnations_kept = restarts / 32;
-            options.gc.incarnation_retention = {};
         }
         options.directory = options.id == 1 ? "/" : "";
         options.tuning.durability.journal.segment_bytes = 16'384;

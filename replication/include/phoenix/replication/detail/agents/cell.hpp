@@ -6,6 +6,7 @@
 #include <phoenix/crdt/convert.hpp>
 #include <phoenix/crdt/detail/assign_in_place.hpp>
 #include <phoenix/crdt/detail/dotted_values.hpp>
+#include <phoenix/crdt/detail/mark_retention.hpp>
 #include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/gc.hpp>
@@ -119,6 +120,7 @@ public:
     using wrapped_type = State;
 
     static constexpr bool has_tombstones = crdt::keeps_tombstones<State>;
+    static constexpr bool has_marks = crdt::detail::keeps_marks<State>;
     static constexpr bool forgets_alone = crdt::forgets_alone<body> || !crdt::collectable<body>;
     static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
 

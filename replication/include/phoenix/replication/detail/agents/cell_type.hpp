@@ -1,6 +1,7 @@
 // The operations on cells (cell.hpp) whose callers need not know the type of the state.
 #pragma once
 
+#include <phoenix/crdt/detail/mark_retention.hpp>
 #include <phoenix/replication/detail/agents/cell.hpp>
 #include <phoenix/replication/detail/store/object_store.hpp>
 
@@ -29,6 +30,18 @@ using encoded_view = std::span<const std::byte>;
 template <class State>
 [[nodiscard]] State decode_state(encoded_view bytes) {
     return bytes.empty() ? State() : crdt::decode<State>(bytes);
+}
+
+/// Returns what a removal leaves of a state outside of the store: bottom, except that a log keeps the marks by which
+/// its readers learn of a gap.
+template <class State>
+[[nodiscard]] State marks_of([[maybe_unused]] const State& state) {
+    if constexpr (crdt::detail::keeps_marks<State>) {
+        State rest = state;
+        static_cast<void>(rest.remove_all({}));
+        return rest;
+    }
+    return State();
 }
 
 class cell_type {
@@ -62,6 +75,12 @@ public:
     [[nodiscard]] virtual bool is_removable() const noexcept = 0;
 
     [[nodiscard]] virtual bool is_empty(encoded_view state) const = 0;
+
+    /// True if the state is, or has, a log.
+    [[nodiscard]] virtual bool keeps_marks() const noexcept = 0;
+
+    /// Like marks_of(), but returns no bytes for bottom.
+    [[nodiscard]] virtual encoded_state marks_in(encoded_view state) const = 0;
 };
 
 template <crdt::delta_crdt State>
@@ -106,6 +125,17 @@ public:
 
     [[nodiscard]] bool is_empty(encoded_view state) const override {
         return is_empty_state(decode_state<State>(state));
+    }
+
+    [[nodiscard]] bool keeps_marks() const noexcept override { return crdt::detail::keeps_marks<State>; }
+
+    [[nodiscard]] encoded_state marks_in([[maybe_unused]] encoded_view state) const override {
+        if constexpr (crdt::detail::keeps_marks<State>) {
+            if (const State marks = marks_of(decode_state<State>(state)); !crdt::is_bottom(marks)) {
+                return crdt::encode(marks);
+            }
+        }
+        return {};
     }
 };
 

@@ -27,7 +27,7 @@ public:
     template <class Function>
     class operation;
 
-    /// Returns null if the field is empty.
+    /// Returns null if the field is empty, unless it has the marks of a log.
     [[nodiscard]] const T* value(const field_source& source) {
         const T* found = nullptr;
         if (source.at.where == tier::local) {
@@ -77,6 +77,8 @@ private:
             is_modification = !crdt::is_bottom(delta);
             if constexpr (crdt::keeps_tombstones<T> || (crdt::collectable<T> && !crdt::removable<T>)) {
                 if (state.has_garbage()) {
+                    crdt::detail::mark_retention retention;
+                    const crdt::detail::mark_retention::scope keeping(retention);
                     static_cast<void>(crdt::collect(state, T(state), writer));
                 }
             }
@@ -156,7 +158,7 @@ private:
         const cell_edit& edit_;
     };
 
-    void clear_local() override { local_ = T(); }
+    void clear_local() override { local_ = marks_of(local_); }
 
     [[nodiscard]] std::size_t local_memory() const override {
         return sizeof(*this) + crdt::heap_meter()(local_);
