@@ -43,6 +43,10 @@ void node_thread::stop() {
     host_->stop();
 }
 
+bool node_thread::is_own_thread() const noexcept {
+    return host_->is_own_thread();
+}
+
 void node_thread::request_stop() noexcept {
     host_->request_stop();
 }

@@ -327,11 +327,15 @@ result<> thread_host::refusal() const {
     return domain_->refusal();
 }
 
+bool thread_host::is_own_thread() const noexcept {
+    return thread_number() == own_thread_;
+}
+
 void thread_host::expect_other_thread(std::string_view action) const {
     if (is_forked()) {
         refusal().throw_if_failed();
     }
-    if (thread_number() == own_thread_) {
+    if (is_own_thread()) {
         throw_error(
             errc::invalid_request,
             fmt::format("{}: expected another thread than the node's, which would wait for itself", action));
@@ -536,7 +540,7 @@ void thread_host::unsubscribe(std::uint64_t number) noexcept {
         // The callback may own further subscriptions, so it is destroyed outside the map.
         const auto ended = subscriptions_.extract(number);
     };
-    if (thread_number() == own_thread_) {
+    if (is_own_thread()) {
         return end();
     }
     try {

@@ -44,6 +44,7 @@ public:
     void request_stop() noexcept;
     /// Throws on the node's thread and in a forked child, where a wait for the node would never end.
     void expect_other_thread(std::string_view action) const;
+    [[nodiscard]] bool is_own_thread() const noexcept;
     /// A refused call is also answered.
     result<> submit(std::unique_ptr<call_job> call);
     result<> submit(std::unique_ptr<write_job> write);

@@ -373,9 +373,10 @@ private:
     template <class Change>
     void edit_child(detail::sought<Key> key, Change&& change) {
         const detail::causal_edit::open_entry entry(edit_, &mine_);
-        mine_.inner_.update(key, edit_.mine, [&](Child& mine) {
-            delta_.inner_.update(key, edit_.delta,
-                                 [&](Child& delta) { change(typename Child::editor(mine, delta, edit_)); });
+        // The delta comes first, since `key` may refer to data of `mine_` that a new entry moves.
+        delta_.inner_.update(key, edit_.delta, [&](Child& delta) {
+            mine_.inner_.update(key, edit_.mine,
+                                [&](Child& mine) { change(typename Child::editor(mine, delta, edit_)); });
         });
     }
 

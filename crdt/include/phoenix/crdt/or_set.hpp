@@ -179,9 +179,9 @@ void or_set_store<Element>::editor::add(detail::sought<Element> element) {
     detail::expect_ordered("add", element);
     detail::expect_within_limit(element);
     const detail::compact_dot minted = edit_.mint();
-    mine_.inner_.put(element, minted, edit_.mine,
-                     [this](detail::compact_dot each) { edit_.supersede(each); });
-    delta_.inner_.put(element, edit_.in_delta(minted), edit_.delta, [](detail::compact_dot) {});
+    const Element& stored = mine_.inner_.put(element, minted, edit_.mine,
+                                             [this](detail::compact_dot each) { edit_.supersede(each); });
+    delta_.inner_.put(stored, edit_.in_delta(minted), edit_.delta, [](detail::compact_dot) {});
 }
 
 template <map_key Element>

@@ -185,18 +185,18 @@ public:
     [[nodiscard]] auto define(const std::string& name, Edit edit) {
         using returned = typename decltype(result_of_edit<value_of<T>, Argument>(
             edit, detail::editor_of<value_of<T>>()))::type;
-        return add_operation<T, Argument, returned>(name, [edit](object_store& objects, value_of<T>& state,
-                                                                 value_of<T>& delta, const Argument& argument,
-                                                                 bytes& value) {
-            replication::detail::edit_with_clock(objects, state, objects.self(), delta, [&](auto inner) {
-                detail::reading_editor editor(std::move(inner), state);
-                value = encode_call<returned>(edit, objects, editor, argument);
+        return add_operation<T, Argument, returned, /*HasEditor=*/true>(
+            name, [edit](object_store& objects, value_of<T>& state, value_of<T>& delta,
+                         const Argument& argument, bytes& value) {
+                replication::detail::edit_with_clock(objects, state, objects.self(), delta, [&](auto inner) {
+                    detail::reading_editor editor(std::move(inner), state);
+                    value = encode_call<returned>(edit, objects, editor, argument);
+                });
             });
-        });
     }
 
     /// Like define(), for types without an editor: `change(state, self, argument)` changes the state, and returns the
-    /// delta, or a std::pair of the delta and a result. It must not throw after it has changed the state.
+    /// delta, or a std::pair of the delta and a result. If it throws, its changes stay, and the whole state is sent.
     template <replication::detail::checked_crdt T, crdt::byte_value Argument, class Change>
     [[nodiscard]] auto define_change(const std::string& name, Change change) {
         using made_type =
@@ -502,9 +502,10 @@ private:
     }
 
     /// Calls change(state, delta) with a new delta, which shows whether an exception has come before the first change.
-    /// Returns true if the delta is not bottom.
+    /// Only an editor keeps that delta up to date, so without one, the whole state is sent after an exception. Returns
+    /// true if the delta is not bottom.
     template <class T, class Change>
-    [[nodiscard]] static bool change_or_refuse(object<T>& target, const Change& change) {
+    [[nodiscard]] static bool change_or_refuse(object<T>& target, const Change& change, bool has_editor) {
         std::exception_ptr failure;
         bool has_changed = false;
         target.shrink(detail::exact_change{[&](value_of<T>& state, const crdt::replica_id& /*self*/) {
@@ -514,11 +515,18 @@ private:
             } catch (const std::system_error& e) {
                 if ((detail::is_specific_to_replica(e.code()) || e.code() == errc::limit_exceeded) &&
                     crdt::is_bottom(delta)) {
-                    throw detail::refused_edit(e);
+                    if (has_editor) {
+                        throw detail::refused_edit(e);
+                    }
+                    failure = std::make_exception_ptr(detail::refused_edit(e));
+                } else {
+                    failure = std::current_exception();
                 }
-                failure = std::current_exception();
             } catch (...) {
                 failure = std::current_exception();
+            }
+            if (failure && !has_editor) {
+                replication::detail::join_after_failure(state, delta);
             }
             has_changed = !crdt::is_bottom(delta);
             return delta;
@@ -530,7 +538,7 @@ private:
     }
 
     /// body(objects, state, delta, argument, value) makes the change, and stores the encoded Result in `value`.
-    template <class T, class Argument, class Result, class Body>
+    template <class T, class Argument, class Result, bool HasEditor = false, class Body>
     [[nodiscard]] keyspace_operation<T, Argument, Result> add_operation(const std::string& name, Body body) {
         using stored = stored_type<T>;
         declare_if_default<T>();
@@ -546,9 +554,12 @@ private:
             object<T> target(input.objects, input.changes, input.key);
             const auto argument = crdt::decode<Argument>(input.argument);
             bytes value;
-            const bool has_changed = change_or_refuse(target, [&](value_of<T>& state, value_of<T>& delta) {
-                body(input.objects, state, delta, argument, value);
-            });
+            const bool has_changed = change_or_refuse(
+                target,
+                [&](value_of<T>& state, value_of<T>& delta) {
+                    body(input.objects, state, delta, argument, value);
+                },
+                HasEditor);
             if constexpr (expirable<stored>) {
                 if (input.lifetime) {
                     detail::apply_expiry(target, *input.lifetime, input.keeps_deadline);

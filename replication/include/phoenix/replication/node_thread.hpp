@@ -36,6 +36,7 @@
 #include <stop_token>
 #include <string>
 #include <string_view>
+#include <thread>
 #include <utility>
 
 namespace phoenix::replication {
@@ -119,12 +120,26 @@ public:
     ///
     /// Each call is answered. With errc::overloaded or errc::stopping, the function was not called, unless it has
     /// thrown these itself. errc::interrupted means that a stop has cancelled its task.
+    ///
+    /// A call from the node's own thread returns a deferred future. On that thread, its get() throws
+    /// errc::invalid_request instead of waiting for itself. The call stays queued.
     template <class Function>
     [[nodiscard]] std::future<detail::call_value<Function>> call(Function function) {
         std::promise<detail::call_value<Function>> promise;
         auto future = promise.get_future();
         call(std::move(function), std::move(promise));
-        return future;
+        if (!is_own_thread()) [[likely]] {
+            return future;
+        }
+        return std::async(
+            std::launch::deferred, [answer = std::move(future), own = std::this_thread::get_id()]() mutable {
+                if (std::this_thread::get_id() == own &&
+                    answer.wait_for(std::chrono::seconds(0)) != std::future_status::ready) {
+                    throw_error(errc::invalid_request, "waiting for a call: expected another thread than the "
+                                                       "node's, which would wait for itself");
+                }
+                return answer.get();
+            });
     }
 
     /// Like the function above, but calls callback(std::exception_ptr, value) once; without the value if it is void.
@@ -366,6 +381,8 @@ private:
     using node_factory = std::function<std::unique_ptr<node>(net::loop&, const node_options&)>;
 
     node_thread(thread_options thread, const node_options& options, const node_factory& make_node);
+
+    [[nodiscard]] bool is_own_thread() const noexcept;
 
     [[nodiscard]] static std::int64_t checked_amount(const char* call, std::int64_t amount) {
         return amount >= 0 ? amount : static_cast<std::int64_t>(crdt::detail::unsigned_amount(call, amount));

@@ -88,8 +88,8 @@ template <class Change, class Value, bool HasClock>
     return true;
 }
 
-/// A function for object::update() that returns only the delta of its change. A program's may return a whole state, for
-/// which the receivers need their watermarks.
+/// A function for object::update() that returns only the delta of its change, and throws only before any change. A
+/// program's may return a whole state, for which the receivers need their watermarks.
 template <class Change>
 struct exact_change : Change {
     static constexpr bool is_exact = true;
@@ -121,8 +121,9 @@ public:
     /// Calls change(editor), whose methods change the object. Alternatively, and for types without an editor, calls
     /// change(state, self), which changes the state and returns the delta. If the node cannot accept the change, throws
     /// errc::not_ready, `stopping`, `fenced`, `storage_full`, `unsupported_type`, `limit_exceeded`,
-    /// `memory_full` or `provisional_time`. If change() throws, the changes that its editor has made
-    /// until then stay. A method that is given too large a value throws errc::limit_exceeded, and changes nothing.
+    /// `memory_full` or `provisional_time`. If change() throws, its changes until then stay; without an
+    /// editor, the whole state is then sent. A method that is given too large a value throws errc::limit_exceeded, and
+    /// changes nothing.
     /// change() may read any object, change others, and set this one's deadline. Further changes of this object, and
     /// calls that wait for a level or take a token, throw errc::invalid_request there.
     template <class Change>
@@ -166,10 +167,15 @@ public:
             store_->template change_expiring<T>(
                 *type_, key_, index_, std::nullopt, [&](auto& value, auto& delta) {
                     if constexpr (returns_delta) {
-                        if constexpr (!requires { std::remove_cvref_t<Change>::is_exact; }) {
+                        const auto call = [&]() -> decltype(auto) {
+                            return std::forward<Change>(change)(value, store_->self());
+                        };
+                        if constexpr (requires { std::remove_cvref_t<Change>::is_exact; }) {
+                            delta.join(call());
+                        } else {
                             store_->note_pending_state<T>();
+                            detail::join_change(value, delta, call);
                         }
-                        delta.join(std::forward<Change>(change)(value, store_->self()));
                     } else {
                         detail::edit_with_clock(*store_, value, store_->self(), delta,
                                                 std::forward<Change>(change));

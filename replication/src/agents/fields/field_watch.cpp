@@ -56,11 +56,19 @@ subscription field_watch::start() {
             slot_->key(),
             [this](std::span<const raft::kv::event> events) { shared_from_this()->add_commits(events); },
             std::exchange(on_loaded_, nullptr));
-    } else if (slot_->where() != tier::cache) {
+    } else if (slot_->where() != tier::cache && !may_be_updating()) {
         capture();
     }
     schedule();
     return started;
+}
+
+bool field_watch::may_be_updating() const {
+    if (cell_ == nullptr) {
+        return local().is_updating();
+    }
+    const object_store* const store = cell_->home().store();
+    return store != nullptr && store->has_open_change();
 }
 
 void field_watch::close() noexcept {

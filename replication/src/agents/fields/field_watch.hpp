@@ -44,6 +44,8 @@ public:
     void set_cached(const cache_entry* entry, net::monotonic_time expiry);
 
 private:
+    /// True if the caller may be the function of an update. A copy of the value would then miss the rest of that.
+    [[nodiscard]] bool may_be_updating() const;
     void close() noexcept;
     /// Schedules the watch at this time, unless its timer is set to an earlier one.
     void wake_at(net::monotonic_time time);

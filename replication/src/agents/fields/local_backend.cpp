@@ -22,7 +22,11 @@ tier_backend::pending_update local_backend::update(field_operation& change, cons
     }
     note_change();
     // The subscribers of a CRDT get the new deadline with the delta, so it is set first.
-    const scope_exit at_end([&] { deadline_ = change.is_modification ? deadline_ : before; });
+    const scope_exit at_end([&] {
+        deadline_ = change.is_modification ? deadline_ : before;
+        is_updating_ = false;
+    });
+    is_updating_ = true;
     change.apply_locally(writer_);
     return std::nullopt;
 }

@@ -21,6 +21,9 @@ public:
     /// A number that grows by one with each update and expiry.
     [[nodiscard]] std::uint64_t revision() const noexcept { return revision_; }
 
+    /// True while the function of an update runs.
+    [[nodiscard]] bool is_updating() const noexcept { return is_updating_; }
+
     [[nodiscard]] net::monotonic_time deadline() const noexcept { return deadline_; }
 
 private:
@@ -30,7 +33,8 @@ private:
     void start_anew() noexcept;
 
     crdt::replica_id writer_{slot_.node(), context_.next_writer()};
-    std::uint64_t revision_ = 0;
+    std::uint64_t revision_ : 63 = 0;
+    bool is_updating_ : 1 = false;
     net::monotonic_time deadline_ = net::no_deadline;
 };
 

@@ -127,7 +127,8 @@ subscription change_feed::watch(const object_type& type, std::string key, change
 }
 
 subscription change_feed::report(detail::follow_request request) {
-    if (!request.is_prefix && objects_->is_unread()) {
+    // A copy that is taken in the middle of an edit would miss the rest of it.
+    if (objects_->has_open_change() || (!request.is_prefix && objects_->is_unread())) {
         return postpone([=, this] { return report(request); });
     }
     topic& reported = open_topic(*request.type, request.key, request.is_prefix, true);

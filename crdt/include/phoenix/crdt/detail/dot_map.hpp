@@ -132,20 +132,22 @@ public:
     }
 
     /// Calls gone(dot) for each dot of the key's store, then replaces the store by one with the single dot `only`.
+    /// Returns the stored key, since a new entry may have moved the data to which `key` refers.
     /// Precondition: `changes.added` has room for one more dot.
     template <class Gone>
-    void put(sought<Key> key, compact_dot only, dot_changes& changes, Gone&& gone) {
-        replace(key, only, [&](const Store& old) {
+    const Key& put(sought<Key> key, compact_dot only, dot_changes& changes, Gone&& gone) {
+        const Key& stored = replace(key, only, [&](const Store& old) {
             changes.removed.make_room_for(old);
             old.for_each_dot(gone);
             old.for_each_dot([&](compact_dot each) { changes.removed.push_back(each); });
         });
         changes.added.push_back(only);
+        return stored;
     }
 
     /// Like put(), but records no changes. If the key is present, first calls before(store), which may throw.
     template <class Before>
-    void replace(sought<Key> key, compact_dot only, Before&& before) {
+    const Key& replace(sought<Key> key, compact_dot only, Before&& before) {
         expect_idle();
         const auto found = entries_.find_or_add(key);
         Store& mine = found.here.store;
@@ -157,6 +159,7 @@ public:
         mine = Store(only);
         ++present_;
         entries_.index_dot(only, found.index);
+        return found.here.key;
     }
 
     /// Like replace(), for a map that was just constructed.

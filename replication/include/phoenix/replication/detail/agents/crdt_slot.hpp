@@ -203,7 +203,8 @@ private:
                 std::is_invocable_r_v<T, Function&, T&, const crdt::replica_id&>,
                 "update() of a CRDT without an editor expects a function that takes the state and the "
                 "writer, and returns the delta");
-            delta.join(call_repeatable(function_, state, writer));
+            replication::detail::join_change(
+                state, delta, [&]() -> decltype(auto) { return call_repeatable(function_, state, writer); });
         }
     }
 

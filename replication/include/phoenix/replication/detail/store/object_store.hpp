@@ -176,8 +176,7 @@ public:
 
     /// Calls change(state, self), which changes the state and returns its delta:
     /// `change<lap_times>("race", [](auto& times, auto& self) { return times.add(self, 71'300); })`.
-    /// change() must not throw after it has changed the state, since other nodes would never get that change. Throws
-    /// like edit().
+    /// If change() throws, the whole state is sent. Throws like edit().
     template <class T, class Change>
     void change(std::string_view key, Change&& change) {
         if constexpr (std::is_void_v<std::invoke_result_t<Change, T&, const crdt::replica_id&>>) {
@@ -188,7 +187,14 @@ public:
             const open_change editing(*this, type, key);
             change_object<T>(type, key, nullptr, [&](unpacked_object& /*object*/, T& state, T& pending) {
                 note_pending_state<T>();
-                pending.join(std::forward<Change>(change)(state, std::as_const(self_)));
+                const auto call = [&]() -> decltype(auto) {
+                    return std::forward<Change>(change)(state, std::as_const(self_));
+                };
+                if constexpr (requires { std::remove_cvref_t<Change>::is_exact; }) {
+                    pending.join(call());
+                } else {
+                    detail::join_change(state, pending, call);
+                }
             });
         }
     }

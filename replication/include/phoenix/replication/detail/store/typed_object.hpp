@@ -93,6 +93,26 @@ void edit_with_clock(Clock& clock, T& state, const crdt::replica_id& here, T& de
     }
 }
 
+/// A function that throws may have changed `state` without returning the delta, so the whole state takes its place. The
+/// exception is a copy that a restart masks: sending it would remove the hidden content, and it is soon discarded.
+template <class T>
+void join_after_failure(const T& state, T& delta) {
+    if (!crdt::detail::writer_facts::is_masked_now()) {
+        delta.join(state);
+    }
+}
+
+/// Joins the result of change() into `delta`.
+template <class T, class Change>
+void join_change(const T& state, T& delta, const Change& change) {
+    try {
+        delta.join(change());
+    } catch (...) {
+        join_after_failure(state, delta);
+        throw;
+    }
+}
+
 } // namespace detail
 
 /// Pooled, since a busy store frees one of these by packing for each one that it creates.
