@@ -36,7 +36,7 @@ CHANGES = (
     (r"table TransferCancel [^}]*\}\n", "", "TransferCancel is gone"),
     (r"table Behind \(kind: 19", "table Behind (kind: 99", "Behind has another kind"),
     (r"messages: ulong", "messages: ulong = 5", "default"),
-    (r"(messages: ulong;\n)\}", r"\1  bytes: ulong;\n}", ""),
+    (r"(is_held: bool;\n)\}", r"\1  bytes: ulong;\n}", ""),
     (r"keys: \[ubyte\];", 'keys: [ubyte] (nested_flatbuffer: "Behind");', "nested buffer"),
     (r"(can_resume: bool;\n)\}", r"\1  inner: Behind;\n}", "TransferRequest.inner holds tables"),
     (r"(can_resume: bool;\n)\}", r"\1  inner: [string];\n}", "TransferRequest.inner holds tables"),

@@ -6,8 +6,8 @@
 //   wake_at(blocks.serve(now, acks, patience, out));
 //
 // Invariant: the objects have no change of a block after last(). So they show each block whole once the node has joined
-// last(), and are *torn* until then. Whoever sends changes without the rest of their block first names the batches that
-// have the rest: in a state transfer, in a snapshot, or in a batch without entries.
+// last(), and are *torn* until then. A node that sends changes without the rest of their block first names the batches
+// that have the rest: in a state transfer, in a snapshot, or in a batch without entries.
 //
 // A crash can destroy the only copy of the rest. A node concludes this only if a majority of the members has long been
 // linked without having it. A node that is cut off therefore stays torn. Not thread-safe.

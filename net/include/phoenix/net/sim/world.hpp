@@ -286,7 +286,7 @@ struct stored_file {
 
 // --- The world.
 
-/// What the monotonic clock of a machine does during a suspension. The wall clock always goes on.
+/// The behaviour of a machine's monotonic clock during a suspension. The wall clock always goes on.
 enum class suspension : std::uint8_t {
     noticed,  ///< it counts the time, as on a Linux machine that sleeps
     unnoticed ///< it stands still, as in some virtual machines that their host pauses
