@@ -314,6 +314,8 @@ private:
         return shard_.is_current() && !restore_.is_pending();
     }
 
+    [[nodiscard]] std::uint64_t last_block_change() override { return shard_.last_block_change(); }
+
     [[nodiscard]] level_check watch_level(const object_type& type, consistency_level wanted) override {
         return shard_.watch_level(type, wanted);
     }

@@ -261,6 +261,18 @@ net::task<> shard::caught_up() {
     }
 }
 
+std::uint64_t shard::last_block_change() {
+    if (delta_.blocks().is_torn()) {
+        blocks_seen_ = {};
+        return UINT64_MAX;
+    }
+    if (objects_.is_kept_together() || blocks_seen_ != delta_.blocks().last()) {
+        blocks_seen_ = delta_.blocks().last();
+        last_block_change_ = objects_.changes();
+    }
+    return last_block_change_;
+}
+
 net::task<> shard::until_whole() {
     while (is_torn() && !life_.is_closed()) {
         static_cast<void>(co_await ticked_.wait_until(net::no_deadline));

@@ -187,6 +187,10 @@ public:
     [[nodiscard]] net::task<> caught_up();
     /// Waits until is_torn() is false. Throws errc::stopping if the shard stops first.
     [[nodiscard]] net::task<> until_whole();
+
+    /// Returns a number of object_store::changes(). A copy that has all changes up to it shows each node::batch() so
+    /// far whole. It is 0 if there has been none, and the highest number while the objects are torn.
+    [[nodiscard]] std::uint64_t last_block_change();
     /// Returns to the phase `loading`, and stays there until life_cycle::begin() is called.
     void suspend();
     /// Refuses further writes, and begins to hand the data over to a peer.
@@ -433,6 +437,9 @@ private:
     /// refuse_writes().
     bool is_fenced_ = false;
     bool refuses_writes_ = false;
+    /// The last result of last_block_change(), and block_record::last() at that time.
+    std::uint64_t last_block_change_ = 0;
+    batch_vector blocks_seen_;
 };
 
 } // namespace phoenix::replication::detail

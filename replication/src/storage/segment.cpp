@@ -12,7 +12,9 @@ namespace phoenix::replication {
 
 namespace {
 
-constexpr std::uint32_t format = 10;
+/// The earlier format differs only in that its states use fewer encodings.
+constexpr std::uint32_t format = 11;
+constexpr std::uint32_t oldest_format = 10;
 constexpr std::size_t alignment = 8;
 
 /// The payload of a segment's first record.
@@ -57,7 +59,7 @@ std::optional<segment_begin> read_segment_begin(std::span<const std::byte> segme
     }
     begin_payload payload;
     std::memcpy(&payload, found->payload.data(), sizeof(payload));
-    if (payload.format != format) {
+    if (payload.format < oldest_format || payload.format > format) {
         throw_error(errc::unsupported_format,
                     fmt::format("reading a journal: expected format {}, found {}. Use the release of Phoenix "
                                 "that wrote this directory, or start with an empty one",

@@ -1,8 +1,12 @@
 // A ready node never shows a part of a node::batch(). blocks_test.cpp follows the single frames.
 #include <phoenix/crdt/lww_register.hpp>
+#include <phoenix/replication/accept_clients.hpp>
+#include <phoenix/replication/backup.hpp>
+#include <phoenix/replication/client.hpp>
 #include <phoenix/replication/status.hpp>
 
 #include "../../support/test_cluster.hpp"
+#include "sim_client.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -156,7 +160,82 @@ private:
     std::uint64_t checked_ = 0;
 };
 
+/// One node that changes all pages in each batch. They fill many frames of a client, and many chunks of a backup.
+struct rewritten_pages : test_cluster {
+    static constexpr std::size_t pages = 300;
+
+    rewritten_pages() {
+        test_node& only = add_mesh(1).front();
+        only.options.members = {1};
+        only.options.directory = "/data";
+        only.types = types();
+        only.on_start = accept_client_reads;
+        settle();
+        rewrite();
+    }
+
+    [[nodiscard]] static type_registry types() {
+        type_registry made;
+        made.add<value<std::string>>("page");
+        return made;
+    }
+
+    /// Every second batch removes the first page.
+    void rewrite() {
+        const std::string text(2000, static_cast<char>('a' + ++edition % 26));
+        at(1)->batch([&] {
+            for (std::size_t page = 0; page < pages; ++page) {
+                at(1)->open<value<std::string>>(std::to_string(page)).update([&](auto held) {
+                    page == 0 && text[0] % 2 == 0 ? held.clear() : held.set(text);
+                });
+            }
+        });
+    }
+
+    /// Returns the letter of all pages.
+    template <class Reader>
+    static char expect_whole(Reader& reader) {
+        const auto letter = [&](std::size_t page) {
+            return reader.template open<value<std::string>>(std::to_string(page))->get_or("-")[0];
+        };
+        const char last = letter(pages - 1);
+        BOOST_TEST_REQUIRE(letter(1) == last);
+        BOOST_TEST_REQUIRE(letter(0) == (last % 2 == 0 ? '-' : last));
+        return last;
+    }
+
+    int edition = 0;
+};
+
 } // namespace
+
+BOOST_AUTO_TEST_CASE(the_copy_of_a_client_has_whole_batches) {
+    rewritten_pages all;
+    sim_client reader(all.world, all.types());
+    reader.catch_up();
+    for (int round = 0; round < 5; ++round) {
+        all.rewrite();
+        all.await([&] { return all.expect_whole(*reader) == 'a' + all.edition; });
+        BOOST_TEST(reader->status().is_current);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_backup_has_whole_batches) {
+    for (const auto pause : {100us, 300us, 1000us}) {
+        rewritten_pages all;
+        const auto written = all.spawn(all[1], write_backup(*all[1], "/backup"));
+        for (int left = 1000; !written->has_value(); all.world.run_for(pause)) {
+            BOOST_TEST_REQUIRE(--left > 0);
+            all.rewrite();
+        }
+        all[1].options.directory = "/restored";
+        all[1].options.restore_from = "/backup";
+        all.restart(all[1], ending::stopped);
+        all.world.run_for(1s);
+        all.settle();
+        BOOST_TEST(all.expect_whole(*all[1]) != '-');
+    }
+}
 
 BOOST_AUTO_TEST_CASE(a_ready_node_shows_whole_batches_throughout_a_state_transfer) {
     paired_pages cluster(paired_pages::plenty);

@@ -14,7 +14,9 @@ namespace {
 
 /// The generation of all blocks, which tells a backup from other block files: "BKUP".
 constexpr std::uint64_t backup_file_id = 0x5055'4B42;
-constexpr std::uint64_t backup_format = 8;
+/// The earlier format differs only in that its states use fewer encodings.
+constexpr std::uint64_t backup_format = 9;
+constexpr std::uint64_t oldest_backup_format = 8;
 
 [[noreturn]] void refuse_backup(const net::file& file, std::string_view found) {
     throw_error(errc::unreadable_data,
@@ -110,7 +112,8 @@ void backup_indexer::take(backup_item kind, crdt::byte_reader in) {
 }
 
 void backup_indexer::take_head(crdt::byte_reader& in) {
-    if (const std::uint64_t format = in.read_varint(); format != backup_format) {
+    if (const std::uint64_t format = in.read_varint();
+        format < oldest_backup_format || format > backup_format) {
         throw_error(errc::unsupported_format,
                     fmt::format("reading {}: expected a backup of format {}, found {}", file_.path(),
                                 backup_format, format));

@@ -21,6 +21,10 @@ constexpr std::size_t export_visits_max = 1024;
 /// An object that takes more memory is sliced, even if it has few entries.
 constexpr std::size_t export_unsliced_bytes_max = 256UL * 1024;
 
+/// The most bytes of a later round that are read in one turn, and the number of such rounds before a backup fails.
+constexpr std::size_t export_cut_bytes_max = 16UL * 1024 * 1024;
+constexpr int export_repetitions_max = 16;
+
 [[nodiscard]] bool is_exported_in_slices(const stored_object& object) {
     return !object.is_packed() && (object.is_large(crdt::slice_purpose::transfer) ||
                                    object.heap_bytes({}) > export_unsliced_bytes_max);
@@ -30,7 +34,27 @@ constexpr std::size_t export_unsliced_bytes_max = 256UL * 1024;
 
 shard_export::shard_export(shard& copy, node_id caller, net::monotonic_time now, net::nanoseconds pause_max)
     : copy_(copy.self()), caller_(caller), pause_max_(pause_max), valid_until_(net::later(now, pause_max)),
-      end_(copy.objects().indices()) {}
+      end_(copy.objects().indices()), began_at_(copy.objects().changes()) {
+    // The shard notes the blocks so far, so that it can tell later ones from them.
+    static_cast<void>(copy.last_block_change());
+}
+
+void shard_export::repeat_if_torn(shard& copy) {
+    if (copy.last_block_change() <= began_at_) {
+        return;
+    }
+    if (++repetitions_ > export_repetitions_max) {
+        throw_error(errc::unavailable,
+                    "writing a backup: the node has only a part of a node::batch(), or its batches keep "
+                    "changing more data than can be read at once: try again later");
+    }
+    changed_after_ = std::exchange(began_at_, copy.objects().changes());
+    index_ = 0;
+    end_ = copy.objects().indices();
+    fill_chunk(copy.objects());
+    // A round that is read in one turn needs no successor, whatever happens while it is written.
+    is_cut_ = index_ >= end_ && copy.last_block_change() <= began_at_;
+}
 
 bool shard_export::is_valid(const shard& copy, net::monotonic_time now) const noexcept {
     return copy.self() == copy_ && !copy.is_loading() && now < valid_until_;
@@ -38,7 +62,10 @@ bool shard_export::is_valid(const shard& copy, net::monotonic_time now) const no
 
 std::vector<std::byte> shard_export::next(shard& copy, net::monotonic_time now) {
     PHOENIX_ASSERT(is_valid(copy, now) && !is_done_, "no garbage was collected during the pass", index_);
-    if (returned_ == chunk_.size() && index_ >= end_) {
+    if (returned_ == chunk_.size() && index_ >= end_ && !is_cut_) {
+        repeat_if_torn(copy);
+    }
+    if (returned_ == chunk_.size() && index_ >= end_ && (is_cut_ || copy.last_block_change() <= began_at_)) {
         is_done_ = true;
         chunk_ = crdt::byte_writer();
         copy.pause_collection(caller_, now);
@@ -73,22 +100,28 @@ void shard_export::fill_chunk(const object_store& objects) {
     chunk_ = crdt::byte_writer();
     returned_ = 0;
     crdt::byte_writer state;
-    for (std::size_t visits = 0; visits < export_visits_max && chunk_.size() < export_chunk_bytes; ++visits) {
-        index_ = objects.table().find_changed(index_, 0);
+    const bool is_repeated = repetitions_ > 0;
+    const auto has_room = [&](std::size_t visits) {
+        return is_repeated ? chunk_.size() < export_cut_bytes_max
+                           : visits < export_visits_max && chunk_.size() < export_chunk_bytes;
+    };
+    for (std::size_t visits = 0; has_room(visits); ++visits) {
+        index_ = objects.table().find_changed(index_, changed_after_);
         if (index_ >= end_) {
             return;
         }
         const stored_object& object = objects.at(index_);
         // An object whose slices have begun goes on even if it is removed, so that they end with the removal.
-        // An empty log is saved for its marks.
-        if (!slices_ && !object.type().keeps_marks() &&
+        // An empty log is saved for its marks. A later round must undo what an earlier one has saved.
+        if (!slices_ && !is_repeated && !object.type().keeps_marks() &&
             (object.is_removed() || object.is_expired(objects.wall_time()))) {
             ++index_;
             continue;
         }
         chunk_.write_fixed64(objects.version_of(object.type()));
         chunk_.write_string(object.key());
-        if (slices_ || is_exported_in_slices(object)) {
+        if (slices_ || (is_exported_in_slices(object) &&
+                        (!is_repeated || object.heap_bytes({}) > export_cut_bytes_max))) {
             return add_slice(objects, object);
         }
         state.clear();
@@ -116,7 +149,8 @@ void shard_export::add_slice(const object_store& objects, const stored_object& o
 
 void shard_export::count(const object_store& objects, const stored_object& object) {
     summary_.types.insert(objects.version_of(object.type()));
-    ++summary_.objects;
+    // An object of a later round is usually counted already.
+    summary_.objects += repetitions_ == 0 || summary_.objects == 0 ? 1 : 0;
     ++index_;
 }
 

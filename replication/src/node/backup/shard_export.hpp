@@ -7,7 +7,10 @@
 //
 // The objects are encoded in *chunks*. A chunk has several small objects, or one slice of a large object
 // (crdt/slice.hpp). Each entry is a delta, so a chunk can be joined twice. The copy keeps changing during a pass, but
-// collects no garbage: a later slice could otherwise lack the removal of data that an earlier one has. Not thread-safe.
+// collects no garbage: a later slice could otherwise lack the removal of data that an earlier one has.
+//
+// Objects that are read at different times can show a part of a node::batch(). So if one was made during a *round*,
+// another round follows with the objects that have changed since. A small round is read in one turn. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -40,6 +43,8 @@ public:
     [[nodiscard]] bool is_done() const noexcept { return is_done_; }
 
 private:
+    /// Begins a further round if the last one may have a part of a batch. Throws errc::unavailable after too many.
+    void repeat_if_torn(shard& copy);
     void fill_chunk(const object_store& objects);
     void add_slice(const object_store& objects, const stored_object& object);
     void count(const object_store& objects, const stored_object& object);
@@ -51,6 +56,11 @@ private:
     /// The index of the next object. Those from `end_` on were created after the pass began.
     std::size_t index_ = 0;
     std::size_t end_;
+    /// The present round has the objects with a change after the first number. The second is the last one at its start.
+    std::uint64_t changed_after_ = 0;
+    std::uint64_t began_at_;
+    int repetitions_ = 0;
+    bool is_cut_ = false;
     /// Set while the object at `index_` is being sliced.
     std::optional<crdt::slice_cursor> slices_;
     crdt::byte_writer chunk_;

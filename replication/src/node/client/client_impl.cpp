@@ -260,7 +260,11 @@ void client_impl::receive_objects(codec::client_objects message) {
         }
     }
     const bool was_complete = copy_.is_complete();
+    const bool was_torn = copy_.is_torn();
     copy_.apply(std::move(message));
+    if (was_torn && !copy_.is_torn()) {
+        progress_.notify();
+    }
     link_->send(codec::encode(codec::client_ack{++received_frames_}));
     if (!was_complete && copy_.is_complete()) {
         ++status_.copies;
@@ -315,7 +319,7 @@ std::uint64_t client_impl::cluster_time() const noexcept {
 }
 
 net::task<> client_impl::caught_up() {
-    while (!is_current()) {
+    while (!is_current() || copy_.is_torn()) {
         if (phase_ == phase::ended) {
             throw_error(errc::stopping, "the client has stopped, so its copy is not current");
         }
@@ -384,7 +388,7 @@ net::task<> client_impl::compare() {
 
 client_status client_impl::status() const {
     client_status now = status_;
-    now.is_current = is_current();
+    now.is_current = is_current() && !copy_.is_torn();
     now.objects = copy_.objects().size();
     if (link_ != nullptr) {
         now.member = link_->peer().replica.node;

@@ -7,6 +7,13 @@
 
 namespace phoenix::replication {
 
+namespace {
+
+/// The most bytes that are applied in one step, as on a member.
+constexpr std::size_t held_bytes_max = 16UL * 1024 * 1024;
+
+} // namespace
+
 client_copy::client_copy(const type_registry& types, completion_handler on_complete)
     : types_(types), on_complete_(std::move(on_complete)), current_(make_store()), next_(make_store()) {}
 
@@ -17,6 +24,9 @@ std::unique_ptr<object_store> client_copy::make_store() const {
 void client_copy::begin() {
     next_ = make_store();
     reader_.reset();
+    held_ = {};
+    held_bytes_ = 0;
+    is_torn_ = false;
 }
 
 net::monotonic_time client_copy::tidy(net::monotonic_time now) noexcept {
@@ -32,10 +42,22 @@ net::monotonic_time client_copy::tidy(net::monotonic_time now) noexcept {
 
 void client_copy::apply(codec::client_objects message) {
     reader_.assemble(message);
+    if (message.is_partial && is_complete() && !is_torn_ && held_bytes_ <= held_bytes_max) {
+        for (codec::copy_entry& entry : message.entries) {
+            held_bytes_ += sizeof(entry) + entry.key.size() + entry.state.size();
+            held_.push_back(std::move(entry));
+        }
+        return;
+    }
+    for (const codec::copy_entry& entry : std::exchange(held_, {})) {
+        reader_.take(target(), entry);
+    }
+    held_bytes_ = 0;
     for (const codec::copy_entry& entry : message.entries) {
         reader_.take(target(), entry);
     }
-    if (message.is_complete && !is_complete()) {
+    is_torn_ = message.is_partial && is_complete();
+    if (message.is_complete && !message.is_partial && !is_complete()) {
         if (on_complete_) {
             on_complete_(*next_);
         }

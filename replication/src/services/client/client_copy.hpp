@@ -16,6 +16,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -41,7 +42,11 @@ public:
         return reader_.partial();
     }
 
-    /// Applies the entries. Throws errc::protocol_violation or crdt::decode_error.
+    /// True while objects() may show a part of a node::batch(), since the entries were too large to hold back.
+    [[nodiscard]] bool is_torn() const noexcept { return is_torn_; }
+
+    /// Applies the entries, or holds them back until a frame completes their batch. Throws errc::protocol_violation or
+    /// crdt::decode_error.
     void apply(codec::client_objects message);
 
     /// Applies one whole entry, for example from a repair. Throws like apply().
@@ -60,6 +65,9 @@ private:
     std::unique_ptr<object_store> current_;
     std::unique_ptr<object_store> next_;
     copy_reader reader_;
+    std::vector<codec::copy_entry> held_;
+    std::size_t held_bytes_ = 0;
+    bool is_torn_ = false;
 };
 
 } // namespace phoenix::replication

@@ -23,6 +23,9 @@ public:
     /// False while the node's objects may be incomplete or outdated, for example while it is loading.
     [[nodiscard]] virtual bool can_serve_clients() const noexcept = 0;
 
+    /// See shard::last_block_change().
+    [[nodiscard]] virtual std::uint64_t last_block_change() = 0;
+
     /// True while writers must wait (node_admin::is_throttled). The results of their writes are then delayed.
     [[nodiscard]] virtual bool is_throttled() const noexcept = 0;
 

@@ -482,6 +482,7 @@ bool client_server::send_objects(net::monotonic_time now, link_id id, client_lin
         const auto admit = [&](const copy_source::encoding& state) {
             return states_.admit(id, state, state->size());
         };
+        link.stream->set_last_block_change(host_.last_block_change());
         if (std::optional<codec::frame> frame = link.stream->next(window, admit)) {
             out.send(id, std::move(*frame));
         }

@@ -308,9 +308,12 @@ std::optional<codec::frame> copy_stream::next(std::size_t window, const admissio
         entry_.reset();
     }
     check();
-    if (!std::exchange(is_frame_due_, false) && message.entries.empty()) {
+    message.is_partial = covered_ < last_block_change_;
+    const bool ends_part = was_partial_ && !message.is_partial;
+    if (!std::exchange(is_frame_due_, false) && message.entries.empty() && !ends_part) {
         return std::nullopt;
     }
+    was_partial_ = message.is_partial;
     message.time_us = source_->objects().wall_time();
     message.is_complete = is_complete_ && (!loads_ || loads_->unsent.empty());
     codec::frame frame = codec::encode(message, bounds_);

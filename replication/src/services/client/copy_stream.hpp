@@ -86,6 +86,9 @@ public:
     /// Throws errc::protocol_violation if the number is impossible.
     void acknowledge(std::uint64_t frames);
 
+    /// Marks the frames as partial until the client has all changes up to this number (shard::last_block_change).
+    void set_last_block_change(std::uint64_t number) noexcept { last_block_change_ = number; }
+
 private:
     /// The work that a stream of select() does beside its passes. These make no slices then, so that a large collection
     /// holds up no other object.
@@ -159,6 +162,9 @@ private:
     std::vector<std::uint64_t> types_;
     codec::limits bounds_;
     bool whole_states_;
+    std::uint64_t last_block_change_ = 0;
+    /// True if the last frame was marked as partial.
+    bool was_partial_ = false;
     /// True once the first pass has ended.
     bool is_complete_ = false;
     bool is_paused_ = false;

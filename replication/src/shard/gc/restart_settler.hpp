@@ -29,7 +29,8 @@ public:
     /// Must be called when a link begins or ends.
     void note_link() noexcept { last_link_us_ = objects_.wall_time(); }
 
-    /// Settles the restarts of some objects, and calls settled(object) for each. Returns the latest time for the next call.
+    /// Settles the restarts of some objects, and calls settled(object) for each. Returns the latest time for the next
+    /// call.
     net::monotonic_time serve(net::monotonic_time now,
                               const std::function<void(const stored_object&)>& settled);
 

@@ -29,7 +29,9 @@ namespace phoenix::replication {
 
 namespace {
 
-constexpr std::uint32_t snapshot_format = 12;
+/// The earlier format differs only in that its states use fewer encodings, and that it names no blocks.
+constexpr std::uint32_t snapshot_format = 13;
+constexpr std::uint32_t oldest_snapshot_format = 12;
 constexpr net::nanoseconds between_reports = std::chrono::seconds(1);
 constexpr auto head_kind = record_kind{0x534E4150};
 
@@ -168,7 +170,7 @@ net::task<std::optional<snapshot_head>> read_snapshot_head(std::string path) {
     // The head of another format may have another size.
     head_payload payload{};
     std::memcpy(&payload, found->payload.data(), std::min(sizeof(payload), found->payload.size()));
-    if (payload.format != snapshot_format) {
+    if (payload.format < oldest_snapshot_format || payload.format > snapshot_format) {
         throw_error(errc::unsupported_format,
                     fmt::format("reading a snapshot: expected format {}, found {}. Use the release of "
                                 "Phoenix that wrote it, or start with an empty directory",

@@ -1,4 +1,5 @@
-// A write to an expired object starts it anew on any node, but a renewal that a majority has had in time keeps its content.
+// A write to an expired object starts it anew on any node, but a renewal that a majority has had in time keeps its
+// content.
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/replication/accept_clients.hpp>
 #include <phoenix/replication/client.hpp>

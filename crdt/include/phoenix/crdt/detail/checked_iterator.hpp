@@ -14,7 +14,8 @@ namespace phoenix::crdt::detail {
 /// Throws errc::invalid_operation.
 [[noreturn]] void refuse_stale_iterator();
 
-/// A number that changes whenever the iterators of a collection become invalid. It is no part of the collection's value.
+/// A number that changes whenever the iterators of a collection become invalid. It is no part of the collection's
+/// value.
 class revision {
 public:
     revision() = default;

@@ -1,4 +1,5 @@
-// The facts that a node gives to the types which it changes. They belong to its dot_clock, and apply in that clock's scope.
+// The facts that a node gives to the types which it changes. They belong to its dot_clock, and apply in that clock's
+// scope.
 #pragma once
 
 #include <phoenix/crdt/dot_vector.hpp>
@@ -50,8 +51,8 @@ inline void expect_no_unloaded_value(const writer_facts* facts = writer_facts::c
     }
 }
 
-/// Returns the timestamp for the result of an edit. After a restart, the edit may build on a default in place of a hidden
-/// value. If a renewal brings that value back, it must win, so the result is dated decades earlier.
+/// Returns the timestamp for the result of an edit. After a restart, the edit may build on a default in place of a
+/// hidden value. If a renewal brings that value back, it must win, so the result is dated decades earlier.
 [[nodiscard]] inline timestamp time_of_edit(const timestamp& time) noexcept {
     return writer_facts::is_masked_now() ? timestamp{time.wall_us / 2, time.logical} : time;
 }
