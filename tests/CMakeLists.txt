@@ -8,7 +8,7 @@ endforeach()
 if(PHOENIX_TESTS)
   set(folders ${PHOENIX_TEST_FOLDERS})
   if(NOT folders)
-    set(folders net codec crdt replication replication/threads guides simulation examples stored_data
+    set(folders net codec crdt replication replication/threads reentry guides simulation examples stored_data
       tools/resp tools/admin tools/bench tools/deploy lint models)
   endif()
   if(NOT PHOENIX_EXAMPLES)

@@ -279,6 +279,15 @@ BOOST_AUTO_TEST_CASE(the_thread_of_the_node_may_write_but_not_wait_for_itself) {
     BOOST_TEST(error_of([&] { return one.call([&](node&) { return one.flush(); }).get(); }) ==
                errc::invalid_request);
     BOOST_TEST(error_of([&] { one.call([&](node&) { one.stop(); }).get(); }) == errc::invalid_request);
+    const auto inside = [&](const std::function<void()>& wait) {
+        return error_of([&] { one.call([&](node&) { wait(); }).get(); });
+    };
+    BOOST_TEST(inside([&] { one.call(id_of).get(); }) == errc::invalid_request);
+    BOOST_TEST(inside([&] { one.wait_until_caught_up(); }) == errc::invalid_request);
+    BOOST_TEST(inside([&] { static_cast<void>(one.view_of<counter>("hits")); }) == errc::invalid_request);
+    BOOST_TEST(inside([&] { static_cast<void>(one.subscribe([](node&) { return subscription(); })); }) ==
+               errc::invalid_request);
+    BOOST_TEST(one.call([&](node&) { return one.call(id_of); }).get().get() == one.call(id_of).get());
     BOOST_TEST(one.call([&](node&) { return one.increment("hits"); }).get().is_ok());
     BOOST_TEST(eventually([&] { return count_at(one, "hits") == 1; }));
 }

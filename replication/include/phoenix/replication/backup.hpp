@@ -41,7 +41,8 @@ struct backup_options {
 
 /// Replaces the file `path` with a backup. It has all keyspaces and groups that are open on `source`, except the member
 /// list, with every write that a majority had confirmed before the call. Each object and each group is saved as of one
-/// moment, but these moments differ. Fields in the tiers `local` and `cache` are not saved.
+/// moment, but these moments differ, except within a node::batch(). Fields in the tiers `local` and `cache` are not
+/// saved.
 ///
 /// Call it on the loop's thread, while the node runs. A node writes one backup at a time; further calls wait.
 ///

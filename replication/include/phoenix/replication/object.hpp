@@ -145,13 +145,14 @@ public:
             static_assert(takes_editor, "update() expects a function that takes an editor by value, "
                                         "as in [](auto hits) { hits.increment(); }");
         } else if constexpr (expirable<T>) {
-            const object_store::open_change editing(*store_, *type_, key_);
+            object_store::open_change editing(*store_, *type_, key_);
             if constexpr (!returns_delta && plain_register_state<T> && requires {
                               requires std::constructible_from<typename value_type::timed_editor,
                                                                value_place&>;
                           }) {
                 if (store_->allows_plain_changes(key_)) [[likely]] {
                     value_place place{*store_, *type_, key_, index_, store_->wall_time()};
+                    editing.place = &place;
                     try {
                         static_cast<void>(
                             std::forward<Change>(change)(typename value_type::timed_editor(place)));
@@ -335,7 +336,14 @@ private:
         return *store_;
     }
 
-    [[nodiscard]] const T& state() const { return store().template read<T>(key_); }
+    [[nodiscard]] const T& state() const {
+        if constexpr (plain_register_state<T>) {
+            if (store_->has_open_change() && store_->is_being_cleared(*type_, key_)) [[unlikely]] {
+                return detail::empty_value<T>();
+            }
+        }
+        return store().template read<T>(key_);
+    }
 
     [[nodiscard]] static const auto& visible(const T& state, const object_store& in) {
         if constexpr (expirable<T>) {

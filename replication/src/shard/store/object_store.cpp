@@ -671,6 +671,15 @@ void object_store::refuse_growth() const {
                             call));
 }
 
+bool object_store::is_being_cleared(const object_type& type, std::string_view key) const noexcept {
+    for (const open_change* each = open_change_; each != nullptr; each = each->outer_) {
+        if (&each->type_ == &type && each->key_ == key) {
+            return each->place != nullptr && each->place->is_cleared;
+        }
+    }
+    return false;
+}
+
 void object_store::expect_closed(const object_type& type, std::string_view key) const {
     for (const open_change* each = open_change_; each != nullptr; each = each->outer_) {
         if (&each->type_ == &type && each->key_ == key) {

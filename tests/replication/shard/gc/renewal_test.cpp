@@ -2,6 +2,7 @@
 // content.
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/replication/accept_clients.hpp>
+#include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/types.hpp>
 
@@ -10,10 +11,13 @@
 
 #include <boost/test/unit_test.hpp>
 
+#include <array>
 #include <chrono>
 #include <cstdint>
+#include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
 namespace phoenix::replication::testing {
 
@@ -45,6 +49,11 @@ template <class Names>
     }
     return text;
 }
+
+struct visitor {
+    agents::field<counter> hits{agents::policy::persistent.with_ttl(1min)};
+    agents::field<int> visits{agents::policy::persistent.with_ttl(1min)};
+};
 
 struct cluster : test_cluster {
     explicit cluster(std::size_t size = 3) {
@@ -197,6 +206,56 @@ BOOST_AUTO_TEST_CASE(a_renewed_value_wins_against_an_edited_default_but_not_agai
     BOOST_TEST(outcome([](auto held) { held.update([](auto it) { it.set(7); }); }) == "7, 7");
     BOOST_TEST(outcome([](auto held) { held.update([](auto it) { it.clear(); }); }) == "-1, -1");
     BOOST_TEST(outcome([](auto held) { held.remove(); }) == "-1, -1");
+}
+
+BOOST_AUTO_TEST_CASE(fields_and_keyspaces_keep_a_confirmed_renewal) {
+    std::optional<keyspace_operation<counter, std::int64_t>> add;
+    std::array<keyspace*, 4> spaces{};
+    test_cluster all;
+    for (test_node& each : all.add_mesh(3)) {
+        each.options.directory = "/data";
+        each.options.field_shards = 1;
+        each.declare = [](agents::schema& schema) {
+            schema.add<visitor>("visitor");
+        };
+        each.on_start = [&](node& started) {
+            keyspace& space = started.open_keyspace({.name = "limits", .shards = 1});
+            spaces.at(started.self().node) = &space;
+            add = space.define<counter, std::int64_t>(
+                "add", [](auto sum, std::int64_t amount) { sum.increment(amount); });
+        };
+    }
+    all.settle();
+    all.world.run_for(10s);
+    const auto open = [&](std::size_t id) -> auto& {
+        return all[id].keep<agents::agent<visitor>>(all[id]->open_agent<visitor>("ann"));
+    };
+    const auto count = [&](std::size_t id, int amount, const call_options& level) {
+        auto& ann = open(id);
+        BOOST_REQUIRE(
+            all.await(id, ann.hits.update([amount](auto sum) { sum.increment(amount); }, level)).is_ok());
+        BOOST_REQUIRE(all.await(id, ann.visits.update([amount](int& sum) { sum += amount; }, level)).is_ok());
+        BOOST_REQUIRE(
+            all.await(id, spaces.at(id)->update(*add, "ann", amount, expiry::after(1min), level)).is_ok());
+    };
+    const auto counts = [&](std::size_t id) {
+        auto& ann = open(id);
+        return std::vector<std::int64_t>{
+            all.await(id, ann.hits.read()).value_or_throw().value(),
+            all.await(id, ann.visits.read()).value_or_throw(),
+            all.await(id, spaces.at(id)->read<counter>("ann")).value_or_throw().value()};
+    };
+    count(1, 99, consistency_level::all);
+    all.partition({3});
+    all.world.run_for(50s);
+    count(1, 1, consistency_level::majority.durable());
+    all.world.run_for(15s);
+    count(3, 1, consistency_level::local);
+    BOOST_TEST(counts(3) == (std::vector<std::int64_t>{1, 1, 1}));
+    all.heal();
+    all.world.run_for(20s);
+    BOOST_TEST(counts(1) == (std::vector<std::int64_t>{101, 100, 101}));
+    BOOST_TEST(counts(3) == counts(1));
 }
 
 BOOST_AUTO_TEST_CASE(a_rate_limit_in_a_minority_needs_bounded_memory) {

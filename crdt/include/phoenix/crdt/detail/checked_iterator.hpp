@@ -75,9 +75,10 @@ public:
 
     checked_iterator() = default;
 
-    /// `left` is the distance from `at` to `end`.
+    /// `left` is the distance from `at` to `end`. It may be too high while a map's entry is being edited, since the
+    /// table counts an entry that is still empty, but skips it.
     checked_iterator(Base at, Base end, std::size_t left, const revision& of) noexcept
-        : at_(at), end_(end), left_(left), of_(&of), number_(of.number()) {}
+        : at_(at), end_(end), left_(at == end ? 0 : left), of_(&of), number_(of.number()) {}
 
     [[nodiscard]] reference operator*() const {
         of_->expect(number_);
@@ -92,7 +93,7 @@ public:
             at_ = end_;
         } else {
             of_->expect(number_);
-            ++at_;
+            left_ = ++at_ == end_ ? 0 : left_;
         }
         return *this;
     }

@@ -102,6 +102,9 @@ public:
             store_.facts_.is_masked = was_masked_;
         }
 
+        /// Set if the change goes through a value_place.
+        const value_place* place = nullptr;
+
     private:
         friend object_store;
 
@@ -211,6 +214,9 @@ public:
 
     /// True during an open_change. The flags of its object are then out of date.
     [[nodiscard]] bool has_open_change() const noexcept { return open_change_ != nullptr; }
+
+    /// True if an open_change has cleared this value, which takes effect in the state only at its end.
+    [[nodiscard]] bool is_being_cleared(const object_type& type, std::string_view key) const noexcept;
 
     /// The facts that the types get with each local change. The parts of a node fill them in.
     [[nodiscard]] crdt::detail::writer_facts& facts() noexcept { return facts_; }
