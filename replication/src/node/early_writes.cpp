@@ -89,7 +89,11 @@ void early_writes::hear(const session_peer& peer) {
 }
 
 net::task<> early_writes::move_writes(bool joins_cluster) {
-    if ((heard_.empty() || !joins_cluster) && shift_.count() == 0 && renamed_.empty()) {
+    const auto awaits_snapshot = [this] {
+        return ledger_.is_fresh() && shard_.has_disk() && has_only_private_writes() &&
+               (shard_.disk()->needs_snapshot() || shard_.disk()->is_writing_snapshot());
+    };
+    if ((heard_.empty() || !joins_cluster) && shift_.count() == 0 && renamed_.empty() && !awaits_snapshot()) {
         co_return;
     }
     // A snapshot or a transfer that spans the renaming would bring the old names back.
@@ -112,9 +116,10 @@ net::task<> early_writes::move_writes(bool joins_cluster) {
         shard_.rename_origins(renaming);
         renamed_ = shard_.delta().joined();
     }
-    // Otherwise, a crash could leave the old names on this disk, and the new ones at a peer.
-    co_await shard_.ticked().until(
-        [this] { return !shard_.has_disk() || renamed_.leq(shard_.disk()->durable().entries()); });
+    // Otherwise, a crash could leave the old names or timestamps on this disk, and the new ones at a peer.
+    co_await shard_.ticked().until([&] {
+        return !shard_.has_disk() || (renamed_.leq(shard_.disk()->durable().entries()) && !awaits_snapshot());
+    });
     renamed_ = {};
 }
 

@@ -534,7 +534,8 @@ void shard::begin_incarnation(std::uint64_t incarnation, const std::function<voi
     delta_.rename_origins(renaming);
     writes_.rename_origins(renaming);
     if (disk_) {
-        disk_->forget_batches();
+        // Later batches fit the old timestamps in the journal, but not the old names.
+        renaming.incarnations.empty() ? disk_->request_snapshot() : disk_->forget_batches();
     }
     log(net::log_level::warning, "early_writes_renamed",
         "this node has given its early writes another incarnation or other timestamps, since their writer's "
