@@ -19,7 +19,7 @@ using tally = expiring<resettable_counter>;
 /// A replica that has never heard from a majority. Each function makes one batch, and returns its delta.
 class writer {
 public:
-    explicit writer(std::uint64_t node) : clock_{.writer = {node, 1}, .facts = &facts_} {}
+    explicit writer(node_id node) : clock_{.writer = {node, 1}, .facts = &facts_} {}
 
     tally count(std::uint64_t now, std::int64_t amount) {
         return write(now, [&](tally& delta) {

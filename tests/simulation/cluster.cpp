@@ -346,6 +346,9 @@ void cluster::run_inside(std::size_t index, std::function<void(replication::node
 
 void cluster::remember(const replication::node& peer, const std::string& key) {
     all_written_[key].join(replication::unstable::objects(peer).read<redis_value>(key));
+    if (peer.is_loading() && peer.status(replication::status_scope::brief).links.empty()) {
+        written_early_.insert(key);
+    }
 }
 
 void cluster::stop(std::size_t index) {

@@ -24,6 +24,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -217,6 +218,8 @@ private:
     replication::type_registry types_;
     /// The join of all writes ever made, by key.
     written all_written_;
+    /// The keys that a node has written while it was loading without a link. Its first link may correct the timestamps.
+    std::set<std::string> written_early_;
     replication::object_store must_stay_;
     std::map<std::string, std::int64_t, std::less<>> counted_;
     std::map<std::pair<std::string, crdt::replica_id>, std::uint64_t> writes_to_;

@@ -123,6 +123,12 @@ std::string cluster::judge() {
             continue;
         }
         // If nothing was lost, the common state contains all of `must_stay_`, so joining the two adds nothing.
+        if (written_early_.contains(key)) {
+            // Of two values with the same dot, a join keeps the one that it has.
+            redis_value corrected = crdt::decode<redis_value>(bytes_of(state));
+            corrected.join(must_stay_.read<redis_value>(key));
+            must_stay_.restore(type.id(), key, crdt::encode(corrected));
+        }
         must_stay_.join(type.id(), key, bytes_of(state));
         if (comparable(state_of(*must_stay_.find_object(type, key))) != comparable(state)) {
             return "all nodes have lost part of " + key;
