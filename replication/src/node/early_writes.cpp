@@ -93,7 +93,17 @@ net::task<> early_writes::move_writes(bool joins_cluster) {
         return ledger_.is_fresh() && shard_.has_disk() && has_only_private_writes() &&
                (shard_.disk()->needs_snapshot() || shard_.disk()->is_writing_snapshot());
     };
-    if ((heard_.empty() || !joins_cluster) && shift_.count() == 0 && renamed_.empty() && !awaits_snapshot()) {
+    // An earlier process may have written under a fast clock that has been set right since.
+    const auto excess = [this](std::chrono::microseconds shift) {
+        const object_store& objects = shard_.objects();
+        const std::chrono::microseconds lead(static_cast<std::int64_t>(
+            objects.timestamps().last().wall_us - objects.stamp_time(objects.wall_time())));
+        return ledger_.is_fresh() && lead + shift > clock_tolerance && has_only_private_writes()
+                   ? lead + shift
+                   : std::chrono::microseconds(0);
+    };
+    if ((heard_.empty() || !joins_cluster) && shift_.count() == 0 && excess({}).count() == 0 &&
+        renamed_.empty() && !awaits_snapshot()) {
         co_return;
     }
     // A snapshot or a transfer that spans the renaming would bring the old names back.
@@ -108,7 +118,7 @@ net::task<> early_writes::move_writes(bool joins_cluster) {
     const std::chrono::microseconds shift = std::exchange(shift_, {});
     shard_.objects().stamp_lead() += shift;
     if (has_only_private_writes() && shard_.objects().timestamps().last() != crdt::timestamp()) {
-        renaming.time_shift_us = shift.count();
+        renaming.time_shift_us = (shift - excess(shift)).count();
     }
     if (ledger_.is_fresh() && !renaming.empty()) {
         // Peers rely on the vector of one incarnation never losing an entry.

@@ -311,7 +311,7 @@ private:
 
     // --- client_host
     [[nodiscard]] bool can_serve_clients() const noexcept override {
-        return shard_.is_current() && !restore_.is_pending();
+        return shard_.is_current() && !restore_.is_pending() && !shard_.is_torn();
     }
 
     [[nodiscard]] std::uint64_t last_block_change() override { return shard_.last_block_change(); }

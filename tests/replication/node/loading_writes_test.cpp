@@ -94,6 +94,8 @@ BOOST_AUTO_TEST_CASE(an_edit_of_a_value_that_is_not_loaded_is_refused) {
     BOOST_TEST(is_not_ready([&] {
         late.open<limits>("").update([&](auto held) { held.update("ann", add_one, late.stamp()); });
     }));
+    BOOST_TEST(is_not_ready(
+        [&] { late.open<limit>("").update([&](auto held) { held.update(add_one, late.stamp()); }); }));
     late.open<numbers>("").update([](auto held) { held.put("bob", 1); });
     edit_entry("bob");
     BOOST_TEST(*late.open<numbers>("")->find("bob") == 2);
@@ -145,6 +147,20 @@ BOOST_AUTO_TEST_CASE(an_early_write_has_its_true_time_whatever_the_clock_says) {
             all.expect_both(5);
         }
     }
+}
+
+BOOST_AUTO_TEST_CASE(an_early_write_on_a_disk_outlasts_no_later_one_once_its_clock_is_set_right) {
+    cluster all;
+    all.partition({3});
+    all[3].options.directory = "/data";
+    all.restart_apart(3, 24h);
+    write_both(*all[3], 2);
+    all.world.run_for(5s);
+    all.restart_apart(3, -24h);
+    all.heal();
+    all.expect_both(2);
+    write_both(*all[1], 3);
+    all.expect_both(3);
 }
 
 BOOST_AUTO_TEST_CASE(a_fast_clock_gives_way_to_another_newcomer) {

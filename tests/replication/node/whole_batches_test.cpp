@@ -220,6 +220,21 @@ BOOST_AUTO_TEST_CASE(the_copy_of_a_client_has_whole_batches) {
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_batch_does_not_hold_up_the_client_of_a_keyspace) {
+    rewritten_pages all;
+    const keyspace& space = all[1]->open_keyspace({.name = "space", .shards = 1, .factor = 1});
+    accept_client_writes<value<std::string>>(*all[1], space);
+    all.settle();
+    client_options options = sim_client::lab_options();
+    options.keyspace = "space";
+    options.prefixes = {""};
+    sim_client reader(all.world, all.types(), options);
+    reader.catch_up();
+    all.rewrite();
+    all.world.run_for(5s);
+    BOOST_TEST(reader->status().is_current);
+}
+
 BOOST_AUTO_TEST_CASE(a_backup_has_whole_batches) {
     for (const auto pause : {100us, 300us, 1000us}) {
         rewritten_pages all;

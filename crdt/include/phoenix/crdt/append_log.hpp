@@ -26,6 +26,7 @@
 #include <phoenix/crdt/detail/splice_builder.hpp>
 #include <phoenix/crdt/detail/state_editor.hpp>
 #include <phoenix/crdt/detail/value_limit.hpp>
+#include <phoenix/crdt/detail/writer_facts.hpp>
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/kept.hpp>
@@ -613,7 +614,10 @@ private:
         if (previous == 0 && trimmed().at(here) > 0) {
             // Other replicas may have collected this number. Their readers would wait for that entry, and see no gap.
             previous = trimmed().at(here);
-            delta.marks_.advance(here, previous);
+            // The mark may belong to a mask (expiring.hpp), though, whose removal this write must not carry out.
+            if (!detail::writer_facts::is_masked_now()) {
+                delta.marks_.advance(here, previous);
+            }
         }
         delta.put(next, previous, entry);
         put(next, previous, std::move(entry));

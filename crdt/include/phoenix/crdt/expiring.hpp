@@ -573,8 +573,9 @@ void expiring<T>::restart(const replica_id& here, std::uint64_t now, expiring& d
     if (doubted == 0 || facts == nullptr || facts->is_settled(doubted)) {
         return start_anew(here, delta);
     }
-    // Nobody can have renewed content that has never left this side of a partition.
-    const bool is_unshared = is_masked() && masking_->restarts.size() >= restarts_kept &&
+    // Nobody can have renewed content that has never left this side of a partition. A log cannot remove it alone,
+    // since a mark also covers the earlier entries of its writer.
+    const bool is_unshared = !has_marks && is_masked() && masking_->restarts.size() >= restarts_kept &&
                              !facts->may_have_spread(deadline_.latest_restart());
     std::vector<std::byte> mask;
     if (is_unshared) {

@@ -24,6 +24,7 @@
 #include <phoenix/crdt/detail/state_editor.hpp>
 #include <phoenix/crdt/detail/value_limit.hpp>
 #include <phoenix/crdt/detail/write_stamp.hpp>
+#include <phoenix/crdt/detail/writer_facts.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/kept.hpp>
@@ -97,6 +98,9 @@ public:
     /// see kept::update().
     template <std::invocable<Value&> Edit>
     lww_register update(const replica_id& here, Edit&& edit, const timestamp& time) {
+        if (!value_ && !is_tombstone_) {
+            detail::expect_no_unloaded_value();
+        }
         lww_register written = *this;
         written.is_tombstone_ = false;
         written.bytes_.update(written.value_ ? *written.value_ : written.value_.emplace(),

@@ -17,6 +17,7 @@
 #include <phoenix/crdt/detail/siblings.hpp>
 #include <phoenix/crdt/detail/value_limit.hpp>
 #include <phoenix/crdt/detail/wrapped_store.hpp>
+#include <phoenix/crdt/detail/writer_facts.hpp>
 #include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/operations.hpp>
 
@@ -117,6 +118,9 @@ public:
     /// members stay: see kept::update().
     template <std::invocable<Value&> Edit>
     void update(Edit&& edit) {
+        if (mine_.empty()) {
+            detail::expect_no_unloaded_value();
+        }
         value_slot<Value> next = mine_.empty()
                                      ? value_slot<Value>()
                                      : detail::siblings_by_dot(mine_.inner_, edit_.context()).back()->value;

@@ -12,7 +12,7 @@
 // loop's thread. Destroy it before the loop, but only after run() and its other tasks have ended.
 //
 // The member applies a client's operations to its own state, so a removal also removes data that the client has not
-// seen yet. A slow client skips intermediate states, and changes that were made together may arrive apart.
+// seen yet. A slow client skips intermediate states. A current copy shows each node::batch() whole.
 //
 // In a keyspace, any member can serve the client, and levels count the replicas. A write begins when the client's
 // previous write of that key has ended; writes of different keys have no order. If a replica fails in between, the next
@@ -99,7 +99,7 @@ struct client_options {
 struct client_status {
     /// The id of the linked member; 0 if there is none.
     node_id member = 0;
-    /// True if the copy is complete, and follows that member.
+    /// True if the copy is complete, follows that member, and shows no part of a node::batch().
     bool is_current = false;
     std::size_t objects = 0;
     /// The bytes that have arrived on the present link.

@@ -21,9 +21,9 @@ constexpr std::size_t export_visits_max = 1024;
 /// An object that takes more memory is sliced, even if it has few entries.
 constexpr std::size_t export_unsliced_bytes_max = 256UL * 1024;
 
-/// The most bytes of a later round that are read in one turn, and the number of such rounds before a backup fails.
+/// The most bytes of a later round that are read in one turn, and the round that is read in one turn at any size.
 constexpr std::size_t export_cut_bytes_max = 16UL * 1024 * 1024;
-constexpr int export_repetitions_max = 16;
+constexpr int export_repetitions_max = 3;
 
 [[nodiscard]] bool is_exported_in_slices(const stored_object& object) {
     return !object.is_packed() && (object.is_large(crdt::slice_purpose::transfer) ||
@@ -45,8 +45,7 @@ void shard_export::repeat_if_torn(shard& copy) {
     }
     if (++repetitions_ > export_repetitions_max) {
         throw_error(errc::unavailable,
-                    "writing a backup: the node has only a part of a node::batch(), or its batches keep "
-                    "changing more data than can be read at once: try again later");
+                    "writing a backup: the node has only a part of a node::batch(): await node::caught_up()");
     }
     changed_after_ = std::exchange(began_at_, copy.objects().changes());
     index_ = 0;
@@ -100,9 +99,17 @@ void shard_export::fill_chunk(const object_store& objects) {
     chunk_ = crdt::byte_writer();
     returned_ = 0;
     crdt::byte_writer state;
+    const auto add_state = [&](const stored_object& part) {
+        state.clear();
+        chunk_.write_fixed64(objects.write_state(part, state));
+        chunk_.write_string(part.key());
+        chunk_.write_varint(state.size() + 1);
+        chunk_.write_raw(state.bytes());
+    };
     const bool is_repeated = repetitions_ > 0;
+    const bool is_last = repetitions_ == export_repetitions_max;
     const auto has_room = [&](std::size_t visits) {
-        return is_repeated ? chunk_.size() < export_cut_bytes_max
+        return is_repeated ? is_last || chunk_.size() < export_cut_bytes_max
                            : visits < export_visits_max && chunk_.size() < export_chunk_bytes;
     };
     for (std::size_t visits = 0; has_room(visits); ++visits) {
@@ -118,16 +125,19 @@ void shard_export::fill_chunk(const object_store& objects) {
             ++index_;
             continue;
         }
-        chunk_.write_fixed64(objects.version_of(object.type()));
-        chunk_.write_string(object.key());
+        if (is_last && is_exported_in_slices(object)) {
+            for (crdt::slice_cursor cursor(crdt::slice_purpose::transfer); !cursor.is_done;) {
+                add_state(*object.slice(cursor));
+                cursor.adapt(state.size());
+            }
+            count(objects, object);
+            continue;
+        }
         if (slices_ || (is_exported_in_slices(object) &&
                         (!is_repeated || object.heap_bytes({}) > export_cut_bytes_max))) {
             return add_slice(objects, object);
         }
-        state.clear();
-        objects.write_state(object, state);
-        chunk_.write_varint(state.size() + 1);
-        chunk_.write_raw(state.bytes());
+        add_state(object);
         count(objects, object);
     }
 }
@@ -136,6 +146,8 @@ void shard_export::add_slice(const object_store& objects, const stored_object& o
     if (!slices_) {
         slices_.emplace(crdt::slice_purpose::transfer).count = 1;
     }
+    chunk_.write_fixed64(objects.version_of(object.type()));
+    chunk_.write_string(object.key());
     chunk_.write_varint(0);
     const std::size_t before = chunk_.size();
     objects.write_state(*object.slice(*slices_), chunk_);

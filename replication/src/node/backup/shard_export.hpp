@@ -10,7 +10,8 @@
 // collects no garbage: a later slice could otherwise lack the removal of data that an earlier one has.
 //
 // Objects that are read at different times can show a part of a node::batch(). So if one was made during a *round*,
-// another round follows with the objects that have changed since. A small round is read in one turn. Not thread-safe.
+// another round follows with the objects that have changed since. A small round is read in one turn, and so is
+// the third repetition, since a backup must end. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -43,7 +44,7 @@ public:
     [[nodiscard]] bool is_done() const noexcept { return is_done_; }
 
 private:
-    /// Begins a further round if the last one may have a part of a batch. Throws errc::unavailable after too many.
+    /// Begins a further round if the last one may have a part of a batch. Throws errc::unavailable if the copy is torn.
     void repeat_if_torn(shard& copy);
     void fill_chunk(const object_store& objects);
     void add_slice(const object_store& objects, const stored_object& object);

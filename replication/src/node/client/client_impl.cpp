@@ -374,6 +374,9 @@ net::task<> client_impl::compare() {
     copy_repair repair(copy_, repair_key_of(identity_.cluster, identity_.secret), options_.repair,
                        link_->peer().capabilities.types, member);
     repair_ = &repair;
+    for (const codec::copy_entry& entry : copy_.held()) {
+        repair.skip(entry);
+    }
     const scope_exit at_end([this] { status_.repaired += std::exchange(repair_, nullptr)->replaced(); });
     const bool is_comparable = co_await repair.run();
     if (is_comparable) {

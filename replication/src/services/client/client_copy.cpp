@@ -11,6 +11,8 @@ namespace {
 
 /// The most bytes that are applied in one step, as on a member.
 constexpr std::size_t held_bytes_max = 16UL * 1024 * 1024;
+/// A copy that is held back for longer would no longer be current.
+constexpr std::uint64_t held_us_max = 1'000'000;
 
 } // namespace
 
@@ -42,7 +44,9 @@ net::monotonic_time client_copy::tidy(net::monotonic_time now) noexcept {
 
 void client_copy::apply(codec::client_objects message) {
     reader_.assemble(message);
-    if (message.is_partial && is_complete() && !is_torn_ && held_bytes_ <= held_bytes_max) {
+    held_since_us_ = held_.empty() ? message.time_us : held_since_us_;
+    const bool has_room = held_bytes_ <= held_bytes_max && message.time_us <= held_since_us_ + held_us_max;
+    if (message.is_partial && is_complete() && !is_torn_ && has_room) {
         for (codec::copy_entry& entry : message.entries) {
             held_bytes_ += sizeof(entry) + entry.key.size() + entry.state.size();
             held_.push_back(std::move(entry));
@@ -56,8 +60,8 @@ void client_copy::apply(codec::client_objects message) {
     for (const codec::copy_entry& entry : message.entries) {
         reader_.take(target(), entry);
     }
-    is_torn_ = message.is_partial && is_complete();
-    if (message.is_complete && !message.is_partial && !is_complete()) {
+    is_torn_ = message.is_partial;
+    if (message.is_complete && !is_complete()) {
         if (on_complete_) {
             on_complete_(*next_);
         }

@@ -42,8 +42,10 @@ public:
         return reader_.partial();
     }
 
-    /// True while objects() may show a part of a node::batch(), since the entries were too large to hold back.
+    /// True while objects() may show a part of a node::batch(), since the rest took too long to arrive.
     [[nodiscard]] bool is_torn() const noexcept { return is_torn_; }
+
+    [[nodiscard]] const std::vector<codec::copy_entry>& held() const noexcept { return held_; }
 
     /// Applies the entries, or holds them back until a frame completes their batch. Throws errc::protocol_violation or
     /// crdt::decode_error.
@@ -67,6 +69,8 @@ private:
     copy_reader reader_;
     std::vector<codec::copy_entry> held_;
     std::size_t held_bytes_ = 0;
+    /// The member's time in the first of these frames.
+    std::uint64_t held_since_us_ = 0;
     bool is_torn_ = false;
 };
 

@@ -383,7 +383,8 @@ void client_server::send_results(net::monotonic_time now, link_id id, client_lin
             }
         }
         const bool is_visible =
-            each->changes == 0 || !link.subscribed || (link.stream && link.stream->covers(each->changes));
+            each->changes == 0 || !link.subscribed ||
+            (link.stream && link.stream->covers(each->changes) && !link.stream->is_partial());
         const bool is_throttled = host_.is_throttled() && now < each->deadline;
         if (is_throttled) {
             timeout_due_ = std::min(timeout_due_, each->deadline);
@@ -482,7 +483,8 @@ bool client_server::send_objects(net::monotonic_time now, link_id id, client_lin
         const auto admit = [&](const copy_source::encoding& state) {
             return states_.admit(id, state, state->size());
         };
-        link.stream->set_last_block_change(host_.last_block_change());
+        // The stream of a keyspace counts the changes of another store, which has no batches.
+        link.stream->set_last_block_change(link.selection == nullptr ? host_.last_block_change() : 0);
         if (std::optional<codec::frame> frame = link.stream->next(window, admit)) {
             out.send(id, std::move(*frame));
         }

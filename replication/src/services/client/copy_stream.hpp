@@ -86,6 +86,9 @@ public:
     /// Throws errc::protocol_violation if the number is impossible.
     void acknowledge(std::uint64_t frames);
 
+    /// True if the client may be holding the last frames back.
+    [[nodiscard]] bool is_partial() const noexcept { return was_partial_; }
+
     /// Marks the frames as partial until the client has all changes up to this number (shard::last_block_change).
     void set_last_block_change(std::uint64_t number) noexcept { last_block_change_ = number; }
 
@@ -148,8 +151,8 @@ private:
     /// Takes back the visit of an object that was not admitted.
     void pause_before(const stored_object& object) noexcept;
     void visit(const stored_object& object);
-    /// Makes the next entry of a series of slices, or begins one.
     [[nodiscard]] copy_source::encoding state_of(const stored_object& object, std::uint64_t version) const;
+    /// Makes the next entry of a series of slices, or begins one.
     void visit_slice(const stored_object& object, std::uint64_t version);
     void commit_slices(const stored_object& object, std::uint64_t version);
     /// Moves `entry`, or a part with at most `state_bytes_max` bytes, into the message.

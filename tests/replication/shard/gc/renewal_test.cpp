@@ -1,5 +1,6 @@
 // A write to an expired object starts it anew on any node, but a renewal that a majority has had in time keeps its
 // content.
+#include <phoenix/crdt/append_log.hpp>
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/replication/accept_clients.hpp>
 #include <phoenix/replication/agents/agent.hpp>
@@ -28,6 +29,7 @@ namespace {
 using namespace std::chrono_literals;
 using cart = set<std::string>;
 using bills = map<std::string, counter>;
+using diary = crdt::expiring<crdt::append_log<std::string>>;
 using number = value<std::int64_t>;
 using price_list = crdt::expiring<crdt::lww_map<std::string, int>>;
 
@@ -37,6 +39,7 @@ using price_list = crdt::expiring<crdt::lww_map<std::string, int>>;
     types.add<cart>("cart");
     types.add<bills>("bills");
     types.add<number>("number");
+    types.add<diary>("diary");
     types.add<price_list>("prices");
     return types;
 }
@@ -185,6 +188,21 @@ BOOST_AUTO_TEST_CASE(counters_in_maps_and_maps_without_dots_are_kept_too) {
         BOOST_TEST(price(3, "milk") == 1U);
         all.rejoin();
         BOOST_TEST(price(1, "gin") == (renews ? 3U : 2U));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_writer_of_a_log_keeps_its_renewed_entries) {
+    for (const bool renews : {true, false}) {
+        cluster all;
+        const auto note = [&](const std::string& entry) {
+            all[3]->open<diary>("").update([&](auto log) { log.append(entry); });
+            return text_of(*all[3]->open<diary>(""));
+        };
+        note("tea");
+        all.outlive(all[1]->open<diary>(""), {3}, renews);
+        BOOST_TEST(note("milk") == "milk");
+        all.rejoin();
+        BOOST_TEST(text_of(*all[1]->open<diary>("")) == (renews ? "milk tea" : "milk"));
     }
 }
 
