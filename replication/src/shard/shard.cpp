@@ -538,8 +538,8 @@ void shard::begin_incarnation(std::uint64_t incarnation, const std::function<voi
         renaming.incarnations.empty() ? disk_->request_snapshot() : disk_->forget_batches();
     }
     log(net::log_level::warning, "early_writes_renamed",
-        "this node has given its early writes another incarnation or other timestamps, since their writer's "
-        "clock was wrong",
+        "this node has moved early writes to another incarnation or time, since their writer's clock was "
+        "wrong",
         {{"node", self().node}});
     work_.set();
 }

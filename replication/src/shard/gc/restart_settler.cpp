@@ -2,6 +2,8 @@
 
 #include <phoenix/crdt/detail/deadlines.hpp>
 
+#include "cluster/clock_rules.hpp"
+
 #include <algorithm>
 #include <chrono>
 #include <limits>
@@ -17,13 +19,18 @@ constexpr net::nanoseconds short_pause = std::chrono::milliseconds(50);
 constexpr net::nanoseconds long_pause = std::chrono::seconds(1);
 constexpr std::size_t steps_per_object = 16;
 
+[[nodiscard]] bool is_ahead(const object_store& objects, std::uint64_t time) {
+    return time > objects.wall_time() + static_cast<std::uint64_t>(clock_tolerance.count());
+}
+
 } // namespace
 
 restart_settler::restart_settler(object_store& objects, ack_exchange& acks, const settled_time& times)
     : objects_(objects), acks_(acks), times_(times) {
     crdt::detail::writer_facts& facts = objects_.facts();
     facts.now = [this] {
-        return objects_.wall_time();
+        // Unlike a provisional wall time, this is never far ahead.
+        return objects_.stamp_time(objects_.wall_time());
     };
     facts.settled = [this] {
         // No member can renew the objects of a node that has never been in a cluster.
@@ -46,7 +53,9 @@ restart_settler::~restart_settler() {
 void restart_settler::note(const unpacked_object& object) {
     for (const crdt::detail::restart_view& each : object.deadlines()->restarts()) {
         const bool is_own = each.by.replica == objects_.self();
-        waiting_.set(object.index(), std::max<std::uint64_t>(each.time, 1) + (is_own ? 0 : precedence_us));
+        waiting_.set(object.index(), (is_ahead(objects_, each.time) ? objects_.wall_time()
+                                                                    : std::max<std::uint64_t>(each.time, 1)) +
+                                         (is_own ? 0 : precedence_us));
     }
     // The shard may be asleep.
     objects_.alert();
@@ -68,7 +77,10 @@ net::monotonic_time restart_settler::serve(net::monotonic_time now,
             waiting_.set(*index, objects_.wall_time() + precedence_us);
             break;
         }
-        objects_.settle_restarts(*index, time);
+        // A restart from the future was made under a provisional time, and so before this node noted it.
+        const std::uint64_t latest =
+            static_cast<const unpacked_object*>(object)->deadlines()->latest_restart();
+        objects_.settle_restarts(*index, is_ahead(objects_, latest) ? latest : time);
         settled(objects_.at(*index));
         if (slice.spend(steps_per_object)) {
             return now;

@@ -398,6 +398,7 @@ BOOST_AUTO_TEST_CASE(a_type_that_needs_all_members_refuses_writes_at_the_limit_a
 BOOST_AUTO_TEST_CASE(an_early_expiry_is_logged_even_if_only_two_other_members_lack_their_link) {
     cluster here(3, [](node_options& options) {
         with_limit(options);
+        options.gc.pinned_bytes_max = 4UL << 20; // above the page, so that only the pressure frees it
         options.tuning.session.splices_max = 0;
     });
     here.cut_link(2, 3);
@@ -410,7 +411,10 @@ BOOST_AUTO_TEST_CASE(an_early_expiry_is_logged_even_if_only_two_other_members_la
 }
 
 BOOST_AUTO_TEST_CASE(only_a_write_that_finds_the_memory_nearly_full_causes_an_early_expiry) {
-    cluster here(3, with_limit);
+    cluster here(3, [](node_options& options) {
+        with_limit(options);
+        options.gc.pinned_bytes_max = 4UL << 20; // above the page
+    });
     here.world.kill(here.machine(3));
     store(here[1], "page", 1UL << 20, 1s);
     unstable::set_memory_gauge(*here[1], [] { return 13UL << 20; });
