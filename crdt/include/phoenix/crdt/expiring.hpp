@@ -454,6 +454,8 @@ private:
         T shown;
         /// The delta of a running write to `shown`.
         T effect;
+        /// Points to end_masked_write(), so that a file which only edits the type does not compile its join.
+        void (expiring::*end_write)(expiring& delta) = nullptr;
     };
 
     struct masking_pointer : std::unique_ptr<masking> {
@@ -496,7 +498,7 @@ private:
     /// Removes the deadline after a write that has emptied the state, and leaves a spare of it after any other.
     [[gnu::noinline]] void follow_write(const replica_id& here, expiring& delta) {
         if (is_masked()) [[unlikely]] {
-            end_masked_write(delta);
+            (this->*masking_->end_write)(delta);
         }
         if (is_removed()) {
             deadline_.clear_visible(here, delta.deadline_);
@@ -620,7 +622,7 @@ std::vector<dot> expiring<T>::restarts_in_force() const {
 
 template <removable T>
 bool expiring<T>::rebuild_masking() {
-    masking made{restarts_in_force(), T(), T(), T()};
+    masking made{restarts_in_force(), T(), T(), T(), &expiring::end_masked_write};
     if (masking_ == nullptr) {
         masking_.reset(new masking());
     }
