@@ -25,7 +25,7 @@ Writes.
 - emptied: A write that empties the visible content clears the deadlines, but keeps the restarts that are in force.
 - remove_hidden: The removal of the whole object includes the hidden content, and the restarts.
 - carry_out: That removal, like a start without a restart, first joins the masks. They may cover content that it lacks.
-- overtaken: A start keeps the renewals that have not ended. They may have overtaken their content.
+- unended: A start keeps the renewals that have not ended. They may have overtaken their content.
 - in_order: A restart's `at` is no earlier than that of any other. A hidden renewal could otherwise void it at once.
 
 Renewals. A restart is *in force* unless it is void.
@@ -374,7 +374,7 @@ class World:
         doubted = max(due if value(content) else 0, self._latest_restart(p) if self._on("ripe") else 0)
         at = max(p.clock, self._latest_restart(p)) if self._on("in_order") else p.clock
         kept = sum(dot for dot, each in select(p.entries, "renewal").items()
-                   if each.time > at and self._on("overtaken"))
+                   if each.time > at and self._on("unended"))
         if self._overlap_time(p) >= doubted or not self._on("restart"):
             self._judge_expiry(value(content), due)
             self._judge_settling(in_force)
@@ -588,7 +588,7 @@ STORIES = dict(
     emptied="OLD, WINDOW, shrink 2",
     remove_hidden="OLD, WINDOW, remove 2",
     carry_out="write 0 1, send 0 2, WINDOW, send 2 1, tick, report 3 1, report 4 1, write 1 0",
-    overtaken="write 0 1, send 0 1, renew 1 1, send 1 2, report 2 1, write 2 0, tick, write 0 0",
+    unended="write 0 1, send 0 1, renew 1 1, send 1 2, report 2 1, write 2 0, tick, write 0 0",
     in_order="RENEWED, drift 2, drift 2, drift 2, write 2 0, send 2 0, renew 0 0, tick, write 0 0",
     void="RENEWED, WINDOW",
     began_before="OLD, WINDOW, renew 2 1",
