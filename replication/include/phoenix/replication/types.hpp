@@ -226,7 +226,10 @@ public:
         }
     }
 
-    [[nodiscard]] Value get_or(const Value& fallback) const { return empty() ? fallback : *get(); }
+    [[nodiscard]] Value get_or(const Value& fallback) const {
+        const Value* const found = get();
+        return found != nullptr ? *found : fallback;
+    }
 
     [[nodiscard]] bool empty() const noexcept { return this->is_removed(); }
 
