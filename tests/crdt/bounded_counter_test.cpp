@@ -463,7 +463,7 @@ BOOST_AUTO_TEST_CASE(overflow_is_refused_and_concurrent_overflow_fails_reads) {
     (void)mine.increment(alice, most);
     BOOST_TEST(is_refused(errc::counter_overflow, [&] { (void)mine.increment(bob, 1); }));
     stock theirs;
-    BOOST_TEST(join_and_diff(mine, theirs.increment(bob, most)).empty());
+    BOOST_TEST((join_and_diff(mine, theirs.increment(bob, most)).overflow == count_overflow::begins));
     BOOST_TEST(is_refused(errc::counter_overflow, [&] { (void)mine.value(); }));
     (void)mine.decrement(alice, most);
     BOOST_TEST(mine.value() == most);

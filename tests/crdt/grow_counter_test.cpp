@@ -147,7 +147,7 @@ BOOST_AUTO_TEST_CASE(overflow_is_refused_and_concurrent_overflow_fails_reads) {
     BOOST_TEST((mine == before));
     BOOST_TEST(mine.increment(bob, 0).is_bottom());
     grow_counter theirs;
-    BOOST_TEST(join_and_diff(mine, theirs.increment(bob, most)).empty());
+    BOOST_TEST((join_and_diff(mine, theirs.increment(bob, most)).overflow == count_overflow::begins));
     BOOST_TEST(is_refused(errc::counter_overflow, [&] { (void)mine.value(); }));
     BOOST_TEST(mine.total(bob) == static_cast<std::uint64_t>(most));
 }

@@ -135,7 +135,7 @@ BOOST_AUTO_TEST_CASE(overflow_is_refused_and_concurrent_overflow_fails_reads) {
     BOOST_TEST(is_refused(errc::counter_overflow, [&] { (void)mine.increment(bob, 1); }));
     BOOST_TEST((mine == before));
     pn_counter theirs;
-    BOOST_TEST(join_and_diff(mine, theirs.increment(bob, most)).empty());
+    BOOST_TEST((join_and_diff(mine, theirs.increment(bob, most)).overflow == count_overflow::begins));
     BOOST_TEST(is_refused(errc::counter_overflow, [&] { (void)mine.value(); }));
     // Even if the exact sum is out of range, the counter accepts changes that move the sum towards zero.
     BOOST_TEST(!mine.decrement(alice, 1).is_bottom());
