@@ -75,7 +75,7 @@ template <class Entries, class Predicate = decltype(is_any)>
     std::uint64_t first = no_expiry;
     for (const auto& each : all) {
         if (each.value.kind == deadline_kind::renewal && is_shown(each.value)) {
-            first = std::min(first, each.value.since);
+            first = std::min<std::uint64_t>(first, each.value.since);
         }
     }
     if (first != no_expiry) [[likely]] {
@@ -138,7 +138,7 @@ void general_deadline::write(byte_writer& out) const {
 general_deadline general_deadline::read(byte_reader& in) {
     general_deadline made{deadline_entry::read(in)};
     if (made.kind == deadline_kind::restart) [[unlikely]] {
-        made.mask = std::make_shared<const std::vector<std::byte>>(read_value<std::vector<std::byte>>(in));
+        made.mask = mask_pointer(read_value<std::vector<std::byte>>(in));
     }
     return made;
 }
@@ -254,7 +254,7 @@ void deadlines::restart(const replica_id& here, std::uint64_t now, std::vector<s
     if (!mask.empty()) {
         // An earlier restart may come from a faster clock. The renewals that it hides must not void this one.
         const general_deadline added{{deadline_kind::restart, std::max(now, latest_restart()), latest()},
-                                     std::make_shared<const std::vector<std::byte>>(std::move(mask))};
+                                     mask_pointer(std::move(mask))};
         entries_.replace_if(
             here, delta.entries_, [](const dot&, const deadline_entry&) { return false; }, added);
     }
@@ -284,8 +284,7 @@ void deadlines::convert_masks(
     for (const auto& each : entries_.store().values()) {
         if (each.value.mask != nullptr) {
             // Safe: the entries are not const objects, and no index depends on their values.
-            const_cast<general_deadline&>(each.value).mask =
-                std::make_shared<const std::vector<std::byte>>(convert(*each.value.mask));
+            const_cast<general_deadline&>(each.value).mask = mask_pointer(convert(*each.value.mask));
         }
     }
 }

@@ -393,6 +393,11 @@ BOOST_AUTO_TEST_CASE(a_worker_never_goes_behind_the_directory) {
     };
     for (int start = 0; start < 5; ++start) {
         node_thread one(options, quiet());
+        if (start == 0) {
+            // Without any data, a node refuses this edit while it is loading.
+            BOOST_REQUIRE(
+                eventually([&] { return !one.call([](node& self) { return self.is_loading(); }).get(); }));
+        }
         BOOST_CHECK(one.update<value<int>>("starts", add_one));
         BOOST_CHECK(start == 3 ? one.remove<counter>("hits") : one.increment("hits"));
         // This stop must not let the queued writes begin early.

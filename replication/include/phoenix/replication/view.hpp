@@ -334,9 +334,9 @@ template <class T>
 class prefix_copy final : public view_copy {
 public:
     struct entry {
+        [[nodiscard]] std::uint64_t end() const { return end_of(state); }
+
         std::string key;
-        /// The result of end_of().
-        std::uint64_t end = 0;
         /// The number of copies with this entry; it is immutable while there are several. Not atomic, since readers
         /// never use it, and one thread at a time updates a view.
         std::uint32_t owners = 0;
@@ -375,8 +375,7 @@ public:
             changed = own.release();
         }
         apply_patch(changed->state, patch);
-        changed->end = end_of(changed->state);
-        bool is_gone = changed->end == 0;
+        bool is_gone = changed->end() == 0;
         if constexpr (crdt::lattice<T>) {
             // A large state is not measured again, since that may encode all of it.
             changed->is_large = changed->is_large || crdt::heap_meter()(changed->state) > shared_bytes_max;
@@ -463,7 +462,7 @@ public:
     /// Returns null if the object was never written, was removed or has expired.
     [[nodiscard]] const value_type* find(std::string_view key) const& {
         const auto* const found = objects().find(key);
-        return found != nullptr && exists(found->end) ? &detail::value_in(found->state) : nullptr;
+        return found != nullptr && exists(found->end()) ? &detail::value_in(found->state) : nullptr;
     }
 
     /// Like find(), but returns the empty value instead of null.
@@ -484,7 +483,7 @@ public:
     template <class Visit>
     void for_each(Visit visit) const {
         objects().entries().for_each([&](const auto* each) {
-            if (exists(each->end)) {
+            if (exists(each->end())) {
                 visit(each->key, detail::value_in(each->state));
             }
         });

@@ -25,6 +25,7 @@
 #include <limits>
 #include <memory>
 #include <span>
+#include <utility>
 #include <vector>
 
 namespace phoenix::crdt::detail {
@@ -41,28 +42,54 @@ enum class deadline_kind : std::uint8_t {
 };
 
 struct deadline_entry {
-    deadline_kind kind = deadline_kind::initial;
+    static constexpr std::uint64_t since_max = no_expiry >> 2U;
+
+    constexpr deadline_entry() = default;
+
+    constexpr deadline_entry(deadline_kind of_kind, std::uint64_t at, std::uint64_t from = 0) noexcept
+        : time(at), kind(of_kind), since(std::min(from, since_max) & since_max) {}
+
     /// For a restart, the time at which it was made.
     std::uint64_t time = no_expiry;
+    // Every expiring state has room for one entry, so the next two share a word, as they do in the encoding.
+    deadline_kind kind : 2 = deadline_kind::initial;
     /// For a renewal, the time of the first one that led to it; 0 if that is unknown. For a restart, the deadline that
     /// had passed. Otherwise 0.
-    std::uint64_t since = 0;
+    std::uint64_t since : 62 = 0;
 
     friend bool operator==(const deadline_entry&, const deadline_entry&) = default;
 
     /// The time is written plus 1, so that `no_expiry` takes one byte.
     void write(byte_writer& out) const {
-        out.write_varint(since << 2U | static_cast<std::uint64_t>(kind));
+        out.write_varint(std::uint64_t{since} << 2U | static_cast<std::uint64_t>(kind));
         out.write_varint(time + 1);
     }
 
     [[nodiscard]] static deadline_entry read(byte_reader& in);
 };
 
+/// Null, or bytes that are copied with the pointer. Takes half the room of a shared pointer.
+struct mask_pointer : std::unique_ptr<const std::vector<std::byte>> {
+    mask_pointer() = default;
+
+    explicit mask_pointer(std::vector<std::byte> bytes)
+        : unique_ptr(std::make_unique<const std::vector<std::byte>>(std::move(bytes))) {}
+
+    mask_pointer(const mask_pointer& other)
+        : mask_pointer(other != nullptr ? mask_pointer(*other) : mask_pointer()) {}
+
+    mask_pointer(mask_pointer&&) noexcept = default;
+
+    mask_pointer& operator=(const mask_pointer& other) { return *this = mask_pointer(other); }
+
+    mask_pointer& operator=(mask_pointer&&) noexcept = default;
+    ~mask_pointer() = default;
+};
+
 /// An entry of any kind. A restart has no plain form.
 struct general_deadline : deadline_entry {
     /// The encoded mask (masks.hpp) of a restart; otherwise null.
-    std::shared_ptr<const std::vector<std::byte>> mask = {};
+    mask_pointer mask = {};
 
     [[nodiscard]] std::size_t heap_bytes(heap_meter meter) const {
         return mask != nullptr ? meter(*mask) : 0;
